@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use libra_tests::harness::{
-    Api, CommandOutput, Libra, Marker, SessionState, State, Submit, WaitReason, libra, until,
+    Api, CommandOutput, Libra, Marker, SessionState, State, Statement, Submit, WaitReason, libra,
+    until,
 };
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::net::Mode;
@@ -192,6 +193,62 @@ async fn the_shared_session_leaves_a_drained_endpoint_when_it_is_idle() -> Resul
         .await?;
     assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
     assert_eq!(api.session("default").await?.resets.len(), 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn sessions_leave_drained_endpoints_with_their_state_also_if_the_server_is_down() -> Result<()>
+{
+    let settings = Settings {
+        plug_in: true,
+        keeps_state: true,
+        ..Settings::default()
+    };
+    let stubs = [
+        StubSpark::start(settings.clone()).await?,
+        StubSpark::start(settings).await?,
+    ];
+    let [first, second] = [0, 1].map(|n: usize| stubs[n].connection_string());
+    let coordinator = Libra::on(&first).set("libra.session.mode", "ISOLATED");
+    let coordinator = coordinator.start().await?;
+    let api = &coordinator.api;
+    let view = |text: &str| Submit::sql(format!("CREATE TEMP VIEW mine AS SELECT 7 /* {text} */"));
+    api.run("small", &view(""), TIME_LIMIT).await?;
+    api.run("large", &view(&"x".repeat(3 << 20)), TIME_LIMIT)
+        .await?;
+    let setting = Submit::sql(format!("SET long = {}", "x".repeat(3 << 20)));
+    api.run("large", &setting, TIME_LIMIT).await?;
+    assert_eq!(api.session("small").await?.stays, []);
+    assert_eq!(api.session("large").await?.stays.len(), 1);
+    let until_moved = async |session| {
+        until("the session to move", TIME_LIMIT, || async {
+            let session = api.session(session).await?;
+            Ok(session.endpoint == second && session.state == SessionState::Idle)
+        })
+        .await
+    };
+
+    run_endpoints_command(&coordinator, &["add", &second])
+        .await?
+        .expect(0)?;
+    let drained = run_endpoints_command(&coordinator, &["drain", &first]).await?;
+    let drained = drained.expect(0)?;
+    assert!(
+        drained.out.contains("large") && !drained.out.contains("small"),
+        "{drained:?}"
+    );
+    until_moved("small").await?;
+    let read = Submit::sql("SELECT * FROM mine");
+    let answer = api.try_submit("small", &read, 30).await?;
+    assert!(answer.headers.contains_key("Libra-Session-Moved"));
+    assert_eq!(answer.json::<Statement>(&[200])?.rows(), [[7]]);
+    assert_eq!(api.session("large").await?.endpoint, first);
+
+    stubs[0].configure(|settings| settings.context_stopped = true);
+    until_moved("large").await?;
+    let refused = api.run("large", &read, TIME_LIMIT).await?;
+    assert_eq!(refused.error_class(), Some("LIBRA_SESSION_RESET"));
+    assert_eq!(api.session("large").await?.stays, []);
     Ok(())
 }
 

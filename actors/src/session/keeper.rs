@@ -101,6 +101,7 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
     state.opening = Some(spark_session_id.clone());
     let parent = conf.clone_of.map(|parent| client.session(&parent));
     let task = spawn(state, to, state.backoff(), async move {
+        let is_clone = parent.is_some();
         let cloned = match parent {
             Some(parent) => parent.clone_to(&spark_session_id).await,
             None => Ok(()),
@@ -109,7 +110,7 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
             cloned?;
             let incarnation = defaults.open(&client, &spark_session_id, &conf.own).await?;
             let session = client.session(&incarnation);
-            let restored = session.restore_state(&conf.user, conf.state.as_deref());
+            let restored = session.restore_state(&conf.user, conf.state.as_deref(), is_clone);
             let not_restored = restored.await?;
             Ok(Opened {
                 incarnation,

@@ -126,6 +126,11 @@ impl Endpoint {
         self.use_ssl
     }
 
+    /// Whether Libra sends a token with each call.
+    pub fn has_token(&self) -> bool {
+        self.headers.iter().any(|(name, _)| name == "authorization")
+    }
+
     /// The same endpoint with an observer of its calls.
     pub fn with_observer(mut self, observer: Arc<dyn CallObserver>) -> Self {
         self.observer = Optional(Some(observer));

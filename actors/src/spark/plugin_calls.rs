@@ -342,7 +342,13 @@ mod tests {
             rights: PushedRights {
                 mode: "ON",
                 grants: vec![GrantMessage::from(
-                    &Grant::parse("SELECT", "sales.orders", "group a").unwrap(),
+                    &Grant::parse(
+                        "SELECT",
+                        "sales.orders",
+                        "group a",
+                        libra_proto::types::Naming::Sql,
+                    )
+                    .unwrap(),
                 )],
                 users: vec![PushedUser {
                     name: "ann".to_owned(),

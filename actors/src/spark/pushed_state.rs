@@ -111,6 +111,8 @@ struct Caller<'a> {
     groups: Vec<&'a String>,
     is_admin: bool,
     is_reader: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    runs_again: bool,
 }
 
 /// The request header that tells the plug-in what the sender of a request may do.
@@ -127,6 +129,7 @@ impl PushedState {
                 .collect(),
             is_admin: access.is_admin,
             is_reader: access.is_reader,
+            runs_again: access.runs_again,
         };
         let json = serde_json::to_vec(&caller).unwrap_or_default();
         let value = BinaryMetadataValue::from_bytes(&json);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use libra_proto::registry::{
     SessionObject, SessionStateChange, SessionStateRecord, StatementError,
 };
-use libra_proto::types::ErrorClass;
+use libra_proto::types::{ErrorClass, MAX_SESSION_STATE_BYTES};
+use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -47,7 +48,7 @@ struct Failed {
 
 impl SparkSession {
     /// Restores the state that the session had in another Spark session. From then on, the plug-in notes what changes.
-    /// `user` owns the views and functions. Returns the objects that could not be restored, with the reasons; `None` if
+    /// `user` owns the views and functions. `is_clone` = the state is that of another session, which goes on. Returns the objects that could not be restored, with the reasons; `None` if
     /// Spark has no plug-in that can do this.
     ///
     /// # Errors
@@ -56,11 +57,12 @@ impl SparkSession {
         &self,
         user: &str,
         state: Option<&SessionStateRecord>,
+        is_clone: bool,
     ) -> Result<Option<String>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
         let entries: Vec<_> = objects.map(message_of).collect();
         let request = json!({
-            "user": self.user_id(), "session": self.session_id(), "actAs": user,
+            "user": self.user_id(), "session": self.session_id(), "actAs": user, "isClone": is_clone,
             "last": state.map_or(0, |state| state.last), "entries": entries,
         });
         let client = self.client();
@@ -77,6 +79,9 @@ impl SparkSession {
         let Some(failed) = failed else {
             return Ok(None);
         };
+        if state.is_some_and(|state| state.too_large) {
+            return Ok(Some("its state was too large to keep".to_owned()));
+        }
         let failed = failed.iter().map(|it| format!("{}: {}", it.what, it.why));
         Ok(Some(failed.collect::<Vec<_>>().join("; ")))
     }
@@ -105,13 +110,20 @@ impl SparkSession {
             let what = format!("the state of a session: {error}");
             SparkError::unreadable(&self.client().at_endpoint(&what))
         })?;
-        Ok(SessionStateChange {
+        let mut change = SessionStateChange {
             spark_session_id: self.session_id(),
             since,
             last: changes.last,
             kept: changes.kept,
             objects: changes.entries.into_iter().map(object_of).collect(),
-        })
+            too_large: false,
+        };
+        // The command with the change must fit into the log.
+        if change.encoded_len() as u64 > MAX_SESSION_STATE_BYTES {
+            change.objects.clear();
+            change.too_large = true;
+        }
+        Ok(change)
     }
 }
 

@@ -34,7 +34,7 @@ impl Client {
     /// When Spark gives no answer, or refuses a statement.
     pub async fn warm_up(&self) -> Result<(), SparkError> {
         let session = self.warm_up_session().await?;
-        let has_plugin = session.restore_state("", None).await?.is_some();
+        let has_plugin = session.restore_state("", None, false).await?.is_some();
         run(&session, &OBJECTS).await?;
         run(&session, &QUERIES).await?;
         let mut state = None;
@@ -50,7 +50,7 @@ impl Client {
         for _ in 0..ROUNDS {
             let session = self.warm_up_session().await?;
             if state.is_some() {
-                session.restore_state("", state.as_ref()).await?;
+                session.restore_state("", state.as_ref(), false).await?;
                 run(&session, &QUERIES).await?;
             } else {
                 run(&session, &QUERIES[..2]).await?;

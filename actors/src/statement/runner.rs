@@ -351,7 +351,8 @@ impl Runner {
         } else {
             user
         };
-        let access = statement.access.as_deref().cloned().unwrap_or_default();
+        let mut access = statement.access.as_deref().cloned().unwrap_or_default();
+        access.runs_again = statement.has_run_again;
         let parameters = serde_json::from_str(&statement.parameters).unwrap_or_default();
         // An error is not expected here, because the parameters were checked when the statement was accepted.
         let sql = with_parameters(statement.code.clone(), &parameters)

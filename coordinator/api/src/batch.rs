@@ -206,9 +206,8 @@ pub struct Batch {
     /// The program's output, once the batch has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<BatchLog>,
-    /// What the program has consumed in Spark.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub usage: Option<Usage>,
+    /// What the program has consumed in Spark. It grows while the program runs.
+    pub usage: Usage,
 }
 
 /// The stored output of a batch.
@@ -301,7 +300,7 @@ impl Batch {
                 length: log.length,
                 truncated: log.truncated,
             }),
-            usage: record.usage.map(Usage::from),
+            usage: record.usage.unwrap_or_default().into(),
         }
     }
 

@@ -11,12 +11,12 @@ pub struct Grant {
     /// The right: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
     #[schema(example = "SELECT")]
     pub right: String,
-    /// The object, as after `ON` in SQL. Missing for `CODE`.
+    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `CODE`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(example = "spark_catalog.sales.orders")]
-    pub on: String,
-    /// A user, `group name` or `everyone`.
-    #[schema(example = "group analysts")]
+    pub object: String,
+    /// `user:NAME`, `group:NAME` or `everyone`.
+    #[schema(example = "group:analysts")]
     pub to: String,
     /// When the right was granted, or was first missing.
     pub at: Timestamp,
@@ -33,21 +33,21 @@ pub struct GrantList {
     pub grants: Vec<Grant>,
 }
 
-/// Rights to grant or to revoke: each of them, for each name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeRightsRequest {
-    /// The rights: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
-    #[schema(example = json!(["SELECT"]))]
-    pub rights: Vec<String>,
-    /// The object, as after `ON` in SQL: `sales.orders`, `SCHEMA sales`, `CATALOG lake` or `PATH s3a://data`. Leave it out
+/// A right to grant or to revoke.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RightRequest {
+    /// The right: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
+    #[schema(example = "SELECT", required = true)]
+    pub right: String,
+    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Spark's own catalog is `spark_catalog`. Leave it out
     /// for `CODE`.
-    #[serde(default)]
-    #[schema(example = "sales.orders")]
-    pub on: String,
-    /// Users, `group name` or `everyone`.
-    #[schema(example = json!(["bob", "group analysts"]))]
-    pub to: Vec<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    #[schema(example = "spark_catalog.sales.orders")]
+    pub object: String,
+    /// `user:NAME`, `group:NAME` or `everyone`.
+    #[schema(example = "user:bob", required = true)]
+    pub to: String,
 }
 
 impl From<&GrantRecord> for Grant {
@@ -55,8 +55,8 @@ impl From<&GrantRecord> for Grant {
         let grant = record.grant.clone().unwrap_or_default();
         Self {
             right: grant.right().label().to_owned(),
-            on: grant.object(),
-            to: grant.to,
+            object: grant.full_name(),
+            to: grant.principal(),
             at: Timestamp::at(record.at_ms),
             by: record.by.clone(),
         }

@@ -61,9 +61,9 @@ pub struct Session {
     /// The session's moves. At each move, it continued in another Spark session, with the same state.
     #[serde(default)]
     pub moves: Vec<Move>,
-    /// What the session would lose with its Spark server. Missing if Libra does not keep the session's state.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stays: Option<Vec<Stays>>,
+    /// What the session would lose with its Spark server.
+    #[serde(default)]
+    pub stays: Vec<Stays>,
     /// Why the session failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,

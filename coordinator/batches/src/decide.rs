@@ -175,6 +175,16 @@ pub(crate) fn next_launches<'a>(
     granted.map(|job| BatchId(job.0)).collect()
 }
 
+/// How many drivers can run at once and still leave room for an executor. Without one, each program would wait for ever
+/// for the memory of the others. `None` if no machine is known.
+///
+/// `machines` has the memory of each machine, and `largest` is the memory of the largest driver or executor, both in MiB.
+pub(crate) fn max_drivers(machines: &[u64], largest: u64) -> Option<u64> {
+    let processes: u64 = machines.iter().map(|memory| memory / largest.max(1)).sum();
+    // One program may need no executor.
+    (!machines.is_empty()).then(|| processes.saturating_sub(1).max(1))
+}
+
 /// A pool that was deleted meanwhile has the share of a new one.
 fn share_of(pools: &BTreeMap<String, PoolShare>, name: &str) -> PoolShare {
     pools.get(name).copied().unwrap_or(PoolShare {

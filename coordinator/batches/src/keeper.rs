@@ -13,12 +13,12 @@ use libra_raft::registry::Registry;
 use libra_service::{NodeIdentity, RaftRegistry, Service};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
 use super::launch::Launcher;
-use super::target::{self, DriverState};
+use super::target::{self, DriverState, mebibytes};
 
 /// Interval between two checks of all drivers.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -31,6 +31,12 @@ const MAX_QUESTIONS: usize = 16;
 /// Minimum time between two questions about the same driver. The older the launch, the longer the time.
 const MIN_QUESTION_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_QUESTION_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum time between two questions about the machines of the cluster, and the time limit of one.
+const MACHINES_INTERVAL: Duration = Duration::from_secs(10);
+const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
+/// Spark's settings for the memory of a program's processes, and their default in MiB.
+const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
+const DEFAULT_MEMORY: u64 = 1_024;
 
 /// Gives drivers to batches while this node is the leader. Never returns.
 pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentity) {
@@ -57,6 +63,8 @@ pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentit
         launcher,
         leads_since: None,
         drivers: BTreeMap::new(),
+        machines: Vec::new(),
+        machines_asked_at: None,
     };
     keeper.watch().await;
 }
@@ -67,6 +75,9 @@ struct Keeper {
     leads_since: Option<Instant>,
     /// What this process knows of the drivers of unfinished batches.
     drivers: BTreeMap<BatchId, Watched>,
+    /// The memory of each machine of Spark's cluster, in MiB. Empty if it is not known.
+    machines: Vec<u64>,
+    machines_asked_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -110,6 +121,7 @@ impl Keeper {
                 self.leads_since = Some(Instant::now());
                 tokio::spawn(prepare(Arc::clone(&self.launcher)));
             }
+            self.ask_for_machines().await;
             self.launch_next();
             if is_tick {
                 self.look().await;
@@ -117,6 +129,45 @@ impl Keeper {
                 sleep(LAUNCH_INTERVAL).await;
             }
         }
+    }
+
+    /// Asks the cluster manager for its machines, if there are batches and the last answer is old.
+    async fn ask_for_machines(&mut self) {
+        let is_due = self
+            .machines_asked_at
+            .is_none_or(|at| at.elapsed() >= MACHINES_INTERVAL);
+        if is_due
+            && self
+                .launcher
+                .registry
+                .view(|it| it.live_batches().next().is_some())
+        {
+            let machines = timeout(MACHINES_TIMEOUT, self.launcher.target.machines()).await;
+            self.machines = machines.unwrap_or_else(|_| std::mem::take(&mut self.machines));
+            self.machines_asked_at = Some(Instant::now());
+        }
+    }
+
+    /// Whether the cluster has room for an executor if all these batches have drivers.
+    fn leaves_room(&self, batches: &[&Arc<BatchRecord>]) -> bool {
+        let config = self.launcher.service.config();
+        let memory = |batch: &BatchRecord, key: &str| {
+            let own = batch
+                .program
+                .as_ref()
+                .and_then(|program| program.conf.get(key));
+            let value = own
+                .or(self.launcher.launch.conf.get(key))
+                .or(config.spark.conf.get(key));
+            value
+                .and_then(|value| mebibytes(key, value))
+                .unwrap_or(DEFAULT_MEMORY)
+        };
+        let all = batches
+            .iter()
+            .flat_map(|batch| MEMORY.map(|key| memory(batch, key)));
+        let max = decide::max_drivers(&self.machines, all.max().unwrap_or_default());
+        max.is_none_or(|max| batches.len() as u64 <= max)
     }
 
     /// Launches queued batches as far as drivers are free.
@@ -139,7 +190,18 @@ impl Keeper {
             let live = registry.live_batches().map(AsRef::as_ref);
             let next = decide::next_launches(live, &submitting, &shares(registry), order, free);
             let records = next.into_iter().filter_map(|id| registry.batch(id));
-            records.map(Arc::clone).collect()
+            if self.machines.is_empty() {
+                return records.map(Arc::clone).collect();
+            }
+            let has_driver = |batch: &&Arc<BatchRecord>| {
+                batch.state() != BatchState::Queued || submitting.contains(&BatchId(batch.batch))
+            };
+            let mut with_drivers: Vec<_> = registry.live_batches().filter(has_driver).collect();
+            let fitting = records.take_while(|batch| {
+                with_drivers.push(batch);
+                self.leaves_room(&with_drivers)
+            });
+            fitting.map(Arc::clone).collect()
         });
         for batch in next {
             self.launch(batch);
@@ -186,11 +248,10 @@ impl Keeper {
         });
         for (id, _) in ended {
             let record = self.launcher.registry.view(|it| it.batch(id).cloned());
-            let in_vain = record.filter(|batch| batch.driver.is_none());
-            if let Some(launch) = in_vain.and_then(|batch| batch.launch.clone())
-                && !launch.submission.is_empty()
-            {
-                kill(&self.launcher, launch.submission);
+            match record {
+                Some(batch) if batch.driver.is_some() => forget(&self.launcher, &batch),
+                Some(batch) => kill(&self.launcher, &batch),
+                None => {}
             }
         }
     }
@@ -248,6 +309,7 @@ impl Keeper {
         match act {
             Act::Launch => {
                 tracing::info!(batch = %id, attempt = launch.attempt, "launching the driver of a batch again");
+                forget(&self.launcher, &batch);
                 self.launch(batch);
             }
             Act::RecordWait(waits_for) => {
@@ -257,7 +319,7 @@ impl Keeper {
                 };
                 self.launcher.record(&batch, &launch).await;
             }
-            Act::Kill => kill(&self.launcher, launch.submission),
+            Act::Kill => kill(&self.launcher, &batch),
             Act::Fail(reason) => self.launcher.fail(&batch, launch.attempt, &reason).await,
             Act::Lose(reason) => {
                 tracing::warn!(batch = %id, reason, "the driver of a batch is lost");
@@ -277,9 +339,24 @@ async fn prepare(launcher: Arc<Launcher>) {
     }
 }
 
-fn kill(launcher: &Arc<Launcher>, submission: String) {
-    let launcher = Arc::clone(launcher);
-    tokio::spawn(async move { launcher.target.kill(&submission).await });
+fn kill(launcher: &Arc<Launcher>, batch: &BatchRecord) {
+    if let Some(submission) = submission_of(batch) {
+        let launcher = Arc::clone(launcher);
+        tokio::spawn(async move { launcher.target.kill(&submission).await });
+    }
+}
+
+fn forget(launcher: &Arc<Launcher>, batch: &BatchRecord) {
+    if let Some(submission) = submission_of(batch) {
+        let launcher = Arc::clone(launcher);
+        tokio::spawn(async move { launcher.target.forget(&submission).await });
+    }
+}
+
+/// The cluster manager's id of the latest driver; `None` if it has given none.
+fn submission_of(batch: &BatchRecord) -> Option<String> {
+    let launch = batch.launch.as_ref()?;
+    Some(launch.submission.clone()).filter(|it| !it.is_empty())
 }
 
 fn shares(registry: &Registry) -> BTreeMap<String, PoolShare> {
@@ -287,8 +364,12 @@ fn shares(registry: &Registry) -> BTreeMap<String, PoolShare> {
         let share = PoolShare {
             weight: pool.weight,
             min_share: pool.min_share,
-            // The limit of a pool is for statements. The number of drivers has a limit of its own.
-            max_running: pool.paused.then_some(0),
+            // Batches and statements count separately, because they do not run in the same Spark application.
+            max_running: match (pool.paused, pool.max_running) {
+                (true, _) => Some(0),
+                (false, 0) => None,
+                (false, max) => Some(max),
+            },
         };
         (pool.name.clone(), share)
     });

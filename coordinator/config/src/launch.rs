@@ -89,6 +89,16 @@ impl Launch {
             self.deploy_mode
         }
     }
+
+    /// Whether the programs of batches run on the leader's machine, where they can read its files. YARN starts no process
+    /// without a Spark application, so there the program runs beside the leader and uses YARN for its executors.
+    pub fn runs_batches_on_coordinator(&self) -> bool {
+        let has_own_drivers = matches!(
+            self.manager(),
+            Some(Manager::Standalone | Manager::Kubernetes)
+        );
+        !has_own_drivers || self.deploy_mode() == DeployMode::Client
+    }
 }
 
 /// The kind of cluster that a master URL names; `None` if the URL is invalid.
@@ -222,7 +232,7 @@ fn matches(pattern: &str, key: &str) -> bool {
 
 /// Parses the value of a Spark setting: a number, or a size such as `512m`, which becomes bytes. Memory settings
 /// without a unit are in MiB, as in Spark. `None` if the value is invalid.
-pub(super) fn quantity(key: &str, text: &str) -> Option<u64> {
+pub fn quantity(key: &str, text: &str) -> Option<u64> {
     let name = key.rsplit('.').next().unwrap_or_default();
     let text = text.trim().to_ascii_lowercase();
     let end = text

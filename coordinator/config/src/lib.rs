@@ -38,7 +38,7 @@ pub use catalog::Catalog;
 pub use error::{ConfigError, Mistake, Origin};
 pub use keys::REDACTION_KEY;
 pub use keys::{KEYS, Key};
-pub use launch::{DeployMode, Launch, Manager, STOP_SETTINGS, is_own_key};
+pub use launch::{DeployMode, Launch, Manager, STOP_SETTINGS, is_own_key, quantity};
 pub use launch_limits::{EXECUTOR_INSTANCES, has_dynamic_allocation};
 pub use libra_proto::types::{Address, InvalidAddress};
 pub use load::{LoadOptions, Loaded};

@@ -13,12 +13,8 @@ type Conf = BTreeMap<String, String>;
 
 /// The driver puts Libra's plug-in under this name into the program's working folder.
 const PLUGIN: &str = "libra-spark-pools.jar";
-/// Classes of the plug-in that Spark loads into each program: the first one reports the application and what it consumes.
-/// With the second one, the program sees what others write to tables, and they see what it writes.
-const CLASSES: [(&str, &str); 2] = [
-    ("spark.extraListeners", "org.libra.spark.BatchListener"),
-    ("spark.sql.extensions", "org.libra.spark.BatchExtensions"),
-];
+/// The setting and the class with which Spark loads Libra's plug-in into each program.
+const PLUGIN_CLASS: (&str, &str) = ("spark.plugins.defaultList", "org.libra.spark.BatchPlugin");
 /// Name of `current_user()` in the program.
 const USER: &str = "spark.libra.user";
 /// On Kubernetes, executors belong to the driver's pod, so that they end with it. A pod's host name is its own name.
@@ -84,11 +80,10 @@ fn conf(config: &Config, launch: &Launch, own: &Conf) -> Conf {
         }
         Some(Manager::Yarn | Manager::Local) | None => {}
     }
-    for (key, class) in CLASSES {
-        let classes = conf.entry(key.to_owned()).or_default();
-        let separator = if classes.is_empty() { "" } else { "," };
-        *classes = format!("{class}{separator}{classes}");
-    }
+    let (key, class) = PLUGIN_CLASS;
+    let classes = conf.entry(key.to_owned()).or_default();
+    let separator = if classes.is_empty() { "" } else { "," };
+    *classes = format!("{class}{separator}{classes}");
     conf.retain(|_, value| !value.is_empty());
     conf
 }
@@ -144,10 +139,10 @@ mod tests {
 
     #[test]
     fn classes_of_the_operator_stay() {
-        let operator = [("spark.sql.extensions", "org.example.Rules")];
+        let operator = [(PLUGIN_CLASS.0, "org.example.Rules")];
         let submit = submit("spark://m:7077", &operator, BatchProgram::default());
-        let extensions = submit.conf.get("spark.sql.extensions");
-        let expected = "org.libra.spark.BatchExtensions,org.example.Rules";
+        let extensions = submit.conf.get(PLUGIN_CLASS.0);
+        let expected = "org.libra.spark.BatchPlugin,org.example.Rules";
         assert_eq!(extensions.map(String::as_str), Some(expected));
     }
 

@@ -178,6 +178,7 @@ impl Service {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
+        self.check_catalog_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, new.conf, idle, true)?;
         if let Some(host) = new.host.filter(|_| !is_shared) {

@@ -51,6 +51,13 @@ impl Service {
             components: self.components(),
             ready: ready.is_ok(),
             not_ready_reason: ready.err().unwrap_or_default().to_owned(),
+            metastore: self
+                .own_config()
+                .spark
+                .catalog
+                .metastore
+                .clone()
+                .unwrap_or_default(),
             raft: Some(raft(status)),
             // Read last, so that this is the time of the response.
             wall_clock_ms: now_ms(),
@@ -149,6 +156,7 @@ impl Service {
             };
             EndpointDiagnosis {
                 pools_without_read_limit,
+                lacks_token: self.lacks_token(&name),
                 reachable: self.shown_endpoint(&name).reachable,
                 pool_interceptor: state.into(),
                 reads_stale_files: plugin.as_ref().is_some_and(|it| it.reads_stale_files),
@@ -169,6 +177,16 @@ impl Service {
             .into_iter()
             .map(diagnose)
             .collect()
+    }
+
+    /// Whether users of other machines may be able to avoid the rights on tables, by calling this endpoint directly.
+    fn lacks_token(&self, name: &str) -> bool {
+        let address = name.strip_prefix("sc://");
+        let address = address.and_then(|it| it.parse::<Address>().ok());
+        let endpoint = self.inner.options.endpoints.find(name);
+        self.rights_are_on()
+            && address.is_some_and(|it| !it.is_loopback())
+            && endpoint.is_ok_and(|it| !it.has_token())
     }
 
     /// Compares the settings that are in force in the cluster with those in this node's configuration file.

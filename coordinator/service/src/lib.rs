@@ -120,7 +120,7 @@ use refusals::Refusals;
 pub use registry::RaftRegistry;
 use rejection::refused;
 pub use results::{OpenResult, ResultSummary, unreadable};
-pub use rights::RightsChange;
+pub use rights::{GrantFilter, parse_grant};
 pub use sessions::{NewSession, SessionFilter, SessionPage};
 use shares::Shares;
 pub use shares::{Held, Holder};

@@ -3,11 +3,18 @@
 use libra_api::Stays;
 use libra_proto::admin::StayingSession;
 use libra_proto::registry::{SessionRecord, SessionStateRecord};
+use libra_proto::types::{JobId, LOST_OBJECT};
 
 use super::Service;
 
 /// What a session with this state would lose with its Spark server.
-pub fn losses(state: Option<&SessionStateRecord>) -> Vec<Stays> {
+pub fn losses(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Vec<Stays> {
+    if !session.keeps_state && session.incarnation.is_some() {
+        return vec![Stays {
+            what: "its settings, views, functions and variables".to_owned(),
+            why: "its Spark server has no plug-in of Libra that reports them".to_owned(),
+        }];
+    }
     let Some(state) = state else {
         return Vec::new();
     };
@@ -17,7 +24,10 @@ pub fn losses(state: Option<&SessionStateRecord>) -> Vec<Stays> {
             why: "together they are too large".to_owned(),
         }];
     }
-    let lost = state.objects.iter().filter(|object| object.kind == "lost");
+    let lost = state
+        .objects
+        .iter()
+        .filter(|object| object.kind == LOST_OBJECT);
     let lost = lost.map(|object| Stays {
         what: object.name.clone(),
         why: serde_json::from_str(&object.value).unwrap_or_default(),
@@ -30,17 +40,16 @@ impl Service {
     pub fn staying_sessions(&self, endpoint: &str) -> Vec<StayingSession> {
         self.view(|registry| {
             let stays = |session: &SessionRecord| {
-                let state = session.session_id.parse().ok();
-                let state = state.and_then(|id| registry.session_state(&id));
-                let losses = if session.keeps_state {
-                    losses(state.map(AsRef::as_ref))
-                } else {
-                    vec![Stays {
-                        what: "its settings, views, functions and variables".to_owned(),
-                        why: "its Spark server has no plug-in of Libra that reports them"
-                            .to_owned(),
-                    }]
-                };
+                let id = session.session_id.parse().ok();
+                let state = id.as_ref().and_then(|id| registry.session_state(id));
+                let mut losses = losses(session, state.map(AsRef::as_ref));
+                let active = id.iter().flat_map(|id| registry.active_of(id));
+                let streams =
+                    active.filter(|it| it.forwarded.as_ref().is_some_and(|it| it.starts_stream));
+                losses.extend(streams.map(|stream| Stays {
+                    what: format!("the streaming query {}", JobId(stream.job)),
+                    why: "it runs on this server; stop it, and start it again".to_owned(),
+                }));
                 let id = session.session_id.clone();
                 let stays = losses.into_iter().map(move |loss| StayingSession {
                     session_id: id.clone(),

@@ -5,85 +5,154 @@ use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
     applied, command,
 };
+use libra_proto::types::{GrantError, Naming};
 use libra_raft::registry::Registry;
 use tokio::time::Instant;
 
 use super::caller::forbidden;
-use super::{Caller, FieldError, READER, Role, Service, ServiceError};
+use super::{Caller, READER, Role, Service, ServiceError};
 
 /// Maximum length of a grant as a text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
 
-/// Rights to grant or to revoke: each of them, for each user or group.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RightsChange {
-    /// `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
-    pub rights: Vec<String>,
-    /// As after `ON` in SQL, such as `sales.orders` or `SCHEMA sales`. Empty for `CODE`.
-    pub on: String,
-    /// Names of users, `group name` or `everyone`.
-    pub to: Vec<String>,
-    pub is_revoke: bool,
+/// Settings with this prefix say which tables the names in a catalog mean.
+const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
+
+/// Conditions for a list of grants. `None` matches all.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct GrantFilter<'a> {
+    /// Lists the rights that statements lacked while missing rights were only reported, instead of the granted ones.
+    pub missing: bool,
+    /// Only grants to this user, to the groups of this user's last login, and to everyone.
+    pub user: Option<&'a str>,
+    /// Only grants on this object, and on the schema, catalog or folder that contains it.
+    pub object: Option<(&'a str, Naming)>,
+}
+
+/// Parses a grant: see [`Grant::parse`].
+///
+/// # Errors
+/// When one of the three parts is not allowed.
+pub fn parse_grant(
+    right: &str,
+    object: &str,
+    to: &str,
+    naming: Naming,
+) -> Result<Grant, ServiceError> {
+    Grant::parse(right, object, to, naming).map_err(|GrantError { field, allowed }| {
+        let value = match field {
+            "right" => right,
+            "to" => to,
+            _ => object,
+        };
+        ServiceError::invalid(field, value, allowed)
+    })
 }
 
 impl Service {
-    /// Returns the granted rights, or those that statements lacked while missing rights were only reported.
+    /// Lists grants. Administrators and viewers see all. Other users see the grants that apply to them, and the grants on
+    /// objects for which they have the right `OWN`.
     ///
     /// # Errors
-    /// When the caller is neither an administrator nor a viewer, or there is no leader.
+    /// When the object of the filter cannot be read, or there is no leader.
     pub async fn grants(
         &self,
         caller: &Caller,
-        missing: bool,
+        filter: GrantFilter<'_>,
     ) -> Result<Vec<GrantRecord>, ServiceError> {
-        caller.may_observe()?;
+        let object = filter.object.map(|(text, naming)| {
+            Grant::parse_object(text, naming)
+                .map_err(|error| ServiceError::invalid(error.field, text, error.allowed))
+        });
+        let object = object.transpose()?;
+        let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.catch_up(caller).await?;
         Ok(self.view(|registry| {
+            let owned = owned_by(registry, caller);
+            let is_visible = |grant: &Grant| {
+                caller.sees_only().is_none()
+                    || grant.applies_to_user(caller.user().as_str(), caller.groups())
+                    || owned.iter().any(|it| it.applies_to_object(grant))
+            };
+            let matches = |grant: &Grant| {
+                user.is_none_or(|user| grant.applies_to_user(user, groups_of(registry, user)))
+                    && object.as_ref().is_none_or(|it| grant.applies_to_object(it))
+            };
             let found = registry.grants().filter(|record| {
-                record.is_missing == missing && !(missing && is_granted(registry, record))
+                record.is_missing == filter.missing
+                    && record
+                        .grant
+                        .as_ref()
+                        .is_some_and(|it| is_visible(it) && matches(it))
+                    && !(filter.missing && is_granted(registry, record))
             });
             found.cloned().collect()
         }))
     }
 
     /// Grants or revokes rights. Returns whether anything has changed. Statements that are submitted after this call
-    /// have the new rights. The owner of a table can also do this, with the SQL statements `GRANT` and `REVOKE`.
+    /// have the new rights.
     ///
     /// # Errors
-    /// When a value is not allowed, the caller is no administrator, or there is no leader.
+    /// When a grant is too long, the caller is no administrator and lacks the right `OWN`, or there is no leader.
     pub async fn change_rights(
         &self,
         caller: &Caller,
-        change: &RightsChange,
+        grants: Vec<Grant>,
+        change: GrantChange,
     ) -> Result<bool, ServiceError> {
-        caller.may_administer()?;
-        let mut grants = Vec::new();
-        for right in &change.rights {
-            for to in &change.to {
-                grants.push(
-                    Grant::parse(right, &change.on, to).map_err(|(field, allowed)| {
-                        let (field, value) = match field {
-                            "right" => ("rights", right),
-                            "to" => ("to", to),
-                            _ => ("on", &change.on),
-                        };
-                        ServiceError::invalid_fields(vec![FieldError::new(field, value, allowed)])
-                    })?,
-                );
-            }
+        if caller.may_administer().is_err() {
+            self.check_owns(caller, &grants).await?;
         }
         if grants.is_empty() {
-            let (field, allowed) = match change.rights.is_empty() {
-                true => ("rights", "at least one right"),
-                false => ("to", "at least one user, `group name` or `everyone`"),
-            };
-            return Err(ServiceError::invalid(field, "", allowed));
+            return Err(ServiceError::invalid(
+                "rights",
+                "",
+                "at least one right and one name",
+            ));
         }
-        let kind = match change.is_revoke {
-            true => GrantChange::Revoke,
-            false => GrantChange::Grant,
-        };
-        self.propose_grants(caller, grants, kind).await
+        self.propose_grants(caller, grants, change).await
+    }
+
+    /// Checks that the caller has the right `OWN` on the objects of these grants. Only Spark's catalog knows who has
+    /// created a table, so its creator uses SQL.
+    async fn check_owns(&self, caller: &Caller, grants: &[Grant]) -> Result<(), ServiceError> {
+        caller.may_run()?;
+        self.catch_up(caller).await?;
+        let owns_all = self.view(|registry| {
+            let owned = owned_by(registry, caller);
+            let is_owned = |grant| owned.iter().any(|it| it.applies_to_object(grant));
+            !owned.is_empty() && grants.iter().all(is_owned)
+        });
+        if owns_all && !self.statement_access(caller).is_reader {
+            return Ok(());
+        }
+        Err(forbidden(format!(
+            "`{}` is not an admin, and cannot use the right OWN on this object. The user who created a table can run the \
+             SQL statements GRANT and REVOKE",
+            caller.user()
+        )))
+    }
+
+    /// Refuses settings that would give the names of tables another meaning, while rights depend on these names.
+    ///
+    /// # Errors
+    /// When the caller may not set one of the keys.
+    pub fn check_catalog_settings<'a>(
+        &self,
+        caller: &Caller,
+        mut keys: impl Iterator<Item = &'a String>,
+    ) -> Result<(), ServiceError> {
+        match keys.find(|key| key.starts_with(CATALOG_SETTINGS)) {
+            Some(key) if self.checks_rights(caller) && caller.may_administer().is_err() => {
+                Err(forbidden(format!(
+                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}` while rights are checked. An administrator can \
+                     set it for the Spark server",
+                    caller.user()
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Commits a `GRANT` or `REVOKE` statement. Spark has checked that its user may do this.
@@ -130,7 +199,7 @@ impl Service {
     ) -> Result<bool, ServiceError> {
         if grants.iter().any(is_too_long) {
             let allowed = format!("at most {MAX_GRANT_BYTES} bytes, with the right and the user");
-            return Err(ServiceError::invalid("on", "", allowed));
+            return Err(ServiceError::invalid("object", "", allowed));
         }
         let change = ChangeGrants {
             grants,
@@ -157,7 +226,7 @@ impl Service {
             return StatementAccess {
                 groups: user.groups,
                 is_admin: user.is_admin,
-                is_reader: false,
+                ..StatementAccess::default()
             };
         }
         let (user, groups) = (identity.user.as_str(), &identity.groups);
@@ -165,6 +234,7 @@ impl Service {
             groups: groups.clone(),
             is_admin: identity.role == Role::Admin || self.role("", user, groups) == Role::Admin,
             is_reader: identity.is_reader,
+            runs_again: false,
         }
     }
 
@@ -196,8 +266,15 @@ impl Service {
             let is_allowed = access.is_admin || has_grant(registry, &needed, &access.groups);
             (rights_mode(registry), is_allowed)
         });
+        let launch = self.config().batch_launch();
         match mode {
             _ if is_allowed => Ok(()),
+            _ if launch.is_some_and(|it| it.runs_batches_on_coordinator()) => {
+                Err(forbidden(format!(
+                    "`{user}` lacks the right CODE. Here a batch always needs it, because its program runs on the machine \
+                 of a coordinator. An administrator can grant it: libra admin rights grant CODE --to {user}"
+                )))
+            }
             RightsMode::On => Err(forbidden(format!(
                 "`{user}` lacks the right CODE, which a batch needs, because its program can read all that Spark can \
                  read. An administrator can grant it: libra admin rights grant CODE --to {user}"
@@ -223,7 +300,11 @@ impl Service {
     /// Whether Spark has to know the latest grants before it runs a plan of this caller.
     pub fn checks_rights(&self, caller: &Caller) -> bool {
         let is_reader = caller.identity().is_some_and(|identity| identity.is_reader);
-        is_reader || self.view(|registry| rights_mode(registry) == RightsMode::On)
+        is_reader || self.rights_are_on()
+    }
+
+    pub(super) fn rights_are_on(&self) -> bool {
+        self.view(|registry| rights_mode(registry) == RightsMode::On)
     }
 }
 
@@ -241,9 +322,23 @@ fn is_granted(registry: &Registry, missing: &GrantRecord) -> bool {
     let Some(needed) = &missing.grant else {
         return true;
     };
-    let user = registry.user(&needed.to);
-    let groups = user.map_or(&[][..], |user| &user.groups);
-    has_grant(registry, needed, groups)
+    has_grant(registry, needed, groups_of(registry, &needed.to))
+}
+
+/// The groups of the user's last login.
+fn groups_of<'a>(registry: &'a Registry, user: &str) -> &'a [String] {
+    registry.user(user).map_or(&[], |user| &user.groups)
+}
+
+/// The grants that give the caller the right `OWN`.
+fn owned_by<'a>(registry: &'a Registry, caller: &Caller) -> Vec<&'a Grant> {
+    let granted = registry.grants().filter(|record| !record.is_missing);
+    let grants = granted.filter_map(|record| record.grant.as_ref());
+    let owned = grants.filter(|grant| {
+        grant.right() == Right::Own
+            && grant.applies_to_user(caller.user().as_str(), caller.groups())
+    });
+    owned.collect()
 }
 
 /// Whether a user with these groups has a right.

@@ -7,7 +7,7 @@ use libra_actors::failpoint;
 use libra_api::SubmitRequest;
 use libra_proto::parameters::{Mistake, with_parameters};
 use libra_proto::registry::{CreateSession, Mode, StatementSource, Submit, applied, command};
-use libra_proto::sql::{may_change_session, only_reads};
+use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{JobId, SessionId, UserName, cannot_set, job_property_set_by};
 use libra_raft::registry::{Registry, SHARED_SESSION, SHARING_LEVEL};
@@ -332,7 +332,7 @@ impl Service {
         Ok(Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
             session_id: session.to_string(),
-            changes_session: may_change_session(&request.code),
+            changes_session: may_add_to_session(&request.code),
             only_reads: only_reads(&request.code),
             user: caller.user.to_string(),
             pool,

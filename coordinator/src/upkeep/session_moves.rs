@@ -2,7 +2,7 @@
 //! it is drained.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
-//! run statements, so its sessions wait.
+//! run statements, so its sessions wait until an operator drains it.
 //!
 //! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
 
@@ -19,6 +19,9 @@ use uuid::Uuid;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a server must refuse connections before its sessions continue elsewhere.
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
+/// How long a drained server must be down before its sessions continue elsewhere without its help.
+const MIN_SILENCE: Duration = Duration::from_secs(10);
+
 /// Moves this node's sessions to other Spark servers where necessary. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, endpoints: Endpoints, options: ClientOptions) {
     let mut servers = Servers {
@@ -26,6 +29,7 @@ pub(crate) async fn run(registry: RaftRegistry, endpoints: Endpoints, options: C
         endpoints,
         options,
         refusing: BTreeMap::new(),
+        silent: BTreeMap::new(),
         warm: BTreeSet::new(),
     };
     let mut clock = interval(CHECK_INTERVAL);
@@ -42,6 +46,8 @@ struct Servers {
     options: ClientOptions,
     /// Endpoints that refuse connections, each with the time when this began.
     refusing: BTreeMap<String, Instant>,
+    /// Endpoints that give no answer or run nothing, each with the time when this began.
+    silent: BTreeMap<String, Instant>,
     /// Endpoints that were warmed up since they last refused connections.
     warm: BTreeSet<String>,
 }
@@ -75,6 +81,11 @@ impl Servers {
                 }
             }
         }
+        let down: BTreeSet<String> = self.endpoints.down().collect();
+        self.silent.retain(|name, _| down.contains(name));
+        for endpoint in down {
+            self.silent.entry(endpoint).or_insert_with(Instant::now);
+        }
         self.warm_up_one().await;
         let drained = self
             .registry
@@ -91,19 +102,27 @@ impl Servers {
         Client::new(&endpoint, self.options).ok()
     }
 
-    /// This node's sessions on the endpoint that can continue elsewhere.
-    fn sessions(&self, endpoint: &str) -> Vec<SessionView> {
+    /// This node's sessions on the endpoint whose state is kept.
+    fn all_sessions(&self, endpoint: &str) -> Vec<SessionView> {
         let owned = self.registry.owned_sessions();
         let views = owned.iter().filter_map(|id| self.registry.session(id));
-        let can_continue = |view: &SessionView| {
-            // The runners of these statements know whether Spark has received them. They give up the Spark session soon.
-            let has_runners = view.running.iter().any(|it| it.forwarded.is_none());
-            let state = view.session.state();
-            view.session.endpoint == endpoint
-                && view.session.keeps_state
-                && (state == SessionState::Starting || state == SessionState::Open && !has_runners)
+        let is_kept = |SessionView { session, .. }: &SessionView| {
+            session.endpoint == endpoint
+                && session.keeps_state
+                && matches!(session.state(), SessionState::Starting | SessionState::Open)
         };
-        views.filter(can_continue).collect()
+        views.filter(is_kept).collect()
+    }
+
+    /// Like [`Self::all_sessions`], but without open sessions that have runners. A runner knows whether Spark has received
+    /// its statement, and moves the session itself.
+    fn sessions(&self, endpoint: &str) -> Vec<SessionView> {
+        let mut views = self.all_sessions(endpoint);
+        views.retain(|view| {
+            let has_runners = view.running.iter().any(|it| it.forwarded.is_none());
+            view.session.state() == SessionState::Starting || !has_runners
+        });
+        views
     }
 
     /// Continues the sessions of a server that is back. Checks one session of each Spark application: if it is lost, so
@@ -133,10 +152,22 @@ impl Servers {
     }
 
     /// Moves the sessions away from a drained endpoint, between two statements. Those that would lose something stay.
+    /// If the server is down, all sessions move with the state that Libra has.
     async fn empty(&self, endpoint: &str) {
         let Some(other) = self.endpoints.other_than(endpoint) else {
             return;
         };
+        if self
+            .silent
+            .get(endpoint)
+            .is_some_and(|since| since.elapsed() >= MIN_SILENCE)
+        {
+            let reason = format!("{endpoint} gives no answer, and is drained");
+            for view in self.all_sessions(endpoint) {
+                self.continue_session(&view, &other, &reason, false).await;
+            }
+            return;
+        }
         let Some(client) = self
             .client(endpoint)
             .filter(|_| self.endpoints.accepts_connections(endpoint))
@@ -147,7 +178,8 @@ impl Servers {
             let Some(incarnation) = &view.session.incarnation else {
                 continue;
             };
-            if !losses(view.state.as_deref()).is_empty() || !view.running.is_empty() {
+            if !losses(&view.session, view.state.as_deref()).is_empty() || !view.running.is_empty()
+            {
                 continue;
             }
             let spark = client.session(incarnation);

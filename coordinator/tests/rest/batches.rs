@@ -378,6 +378,12 @@ async fn refusals_name_the_field_its_value_and_what_is_allowed() {
             "",
         ),
         (
+            json!({ "file": "--help" }),
+            "file",
+            "--help",
+            "does not begin",
+        ),
+        (
             json!({ "file": "/a", "main": "x" }),
             "main",
             "x",
@@ -479,13 +485,30 @@ async fn only_who_may_run_code_can_submit_programs() {
         assert!(refused.text().contains(command), "{}", refused.text());
     }
     assert_eq!(submit_as(&node, &admin).await.status, 201);
-    let grant = r#"{"rights": ["CODE"], "to": ["bob"]}"#;
-    let path = "/api/v1/rights/grant";
+    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
+    let path = "/api/v1/rights";
     let granted = node.client.post_with(path, grant, &admin).await;
-    assert_eq!(granted.status, 204, "{}", granted.text());
+    assert_eq!(granted.status, 201, "{}", granted.text());
     assert_eq!(submit_as(&node, &bob).await.status, 201);
     assert_eq!(upload_as(&node, &bob).await.status, 200);
     assert_eq!(submit_as(&node, &reader).await.status, 403);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_beside_the_coordinator_needs_code_while_rights_are_off() {
+    let mut config = guarded();
+    config.batches.master = Some("yarn".to_owned());
+    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+    let (_, admin) = token_with_role(&node, "root", "admin", None).await;
+    let (_, bob) = token(&node, "bob", None).await;
+    let [admin, bob] = [&admin, &bob].map(|[(name, value)]| [(*name, value.as_str())]);
+    submit_as(&node, &bob)
+        .await
+        .assert_problem(403, "forbidden");
+    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
+    node.client.post_with("/api/v1/rights", grant, &admin).await;
+    assert_eq!(submit_as(&node, &bob).await.status, 201);
     node.stop().await;
 }
 

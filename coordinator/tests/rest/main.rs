@@ -24,6 +24,7 @@ mod parameters;
 mod pools;
 mod profile;
 mod results;
+mod rights;
 mod secrets;
 mod serving;
 mod settings;

@@ -7,7 +7,7 @@ use super::{Kind, next_token};
 const READS: [&str; 8] = [
     "SELECT", "VALUES", "TABLE", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "LIST",
 ];
-/// First words of statements that may change tables, catalogs or files, but never the Spark session.
+/// First words of statements that may change tables, catalogs or files, but add nothing to the Spark session.
 const NOT_IN_SESSION: [&str; 16] = [
     "WITH", "FROM", "MAP", "REDUCE", "INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "ANALYZE",
     "ALTER", "DROP", "COMMENT", "MSCK", "REFRESH", "LOAD",
@@ -25,9 +25,15 @@ pub fn only_reads(sql: &str) -> bool {
     }
 }
 
-/// Whether the statement may change its Spark session for later statements: the current schema, settings,
-/// temporary views, variables, functions or added files.
+/// Whether the statement may add something to its Spark session, or may change or drop what the session has.
 pub fn may_change_session(sql: &str) -> bool {
+    let first = words(sql).next().unwrap_or_default();
+    is_one_of(first, &["ALTER", "DROP"]) || may_add_to_session(sql)
+}
+
+/// Whether the statement may leave something in its Spark session for later statements: the current schema, settings,
+/// temporary views, variables, functions or added files.
+pub fn may_add_to_session(sql: &str) -> bool {
     let mut words = words(sql);
     let Some(first) = words.next() else {
         return true;
@@ -89,7 +95,7 @@ mod tests {
             "something new",
             "",
         ] {
-            assert!(may_change_session(sql), "{sql}");
+            assert!(may_add_to_session(sql), "{sql}");
             assert!(!only_reads(sql), "{sql}");
         }
         for sql in [
@@ -105,8 +111,16 @@ mod tests {
             "DROP TABLE t",
             "EXPLAIN USE sa",
         ] {
-            assert!(!may_change_session(sql), "{sql}");
+            assert!(!may_add_to_session(sql), "{sql}");
         }
+        for sql in [
+            "DROP VIEW v",
+            "ALTER VIEW v AS SELECT 2",
+            "drop temporary variable x",
+        ] {
+            assert!(may_change_session(sql), "{sql}");
+        }
+        assert!(!may_change_session("INSERT INTO t SELECT 1"));
     }
 
     #[test]

@@ -19,6 +19,23 @@ pub const EVERYONE: &str = "everyone";
 const DEFAULT_CATALOG: &str = "spark_catalog";
 const GROUP: &str = "group ";
 
+/// How to read the name of an object if no word such as `SCHEMA` stands before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Naming {
+    /// As in SQL: `sales.orders` is a table in Spark's own catalog. The command line uses this.
+    Sql,
+    /// Each name begins with its catalog: `catalog`, `catalog.schema` or `catalog.schema.table`. REST uses this.
+    Full,
+}
+
+/// A part of a grant that cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct GrantError {
+    /// `right`, `object` or `to`.
+    pub field: &'static str,
+    pub allowed: &'static str,
+}
+
 impl Right {
     /// The name of the right in SQL and in the APIs.
     pub fn label(self) -> &'static str {
@@ -48,46 +65,68 @@ impl ObjectKind {
 }
 
 impl Grant {
-    /// Parses what a user has written. `object` is as after `ON` in SQL: `sales.orders`, `SCHEMA sales`, `CATALOG lake`,
-    /// `PATH s3a://data`; empty for `CODE`. Tables and schemas without a catalog are in Spark's own one.
+    /// Parses what a user has written.
+    ///
+    /// `object` is a path for the right `PATH`, empty for `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE` can
+    /// stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
     ///
     /// # Errors
-    /// The name of the wrong field, and what is allowed.
-    pub fn parse(
-        right: &str,
-        object: &str,
-        to: &str,
-    ) -> Result<Self, (&'static str, &'static str)> {
-        let right = Right::parse(right)
-            .ok_or(("right", "one of SELECT, MODIFY, CREATE, OWN, PATH and CODE"))?;
-        let (kind, name) = parse_object(object).ok_or((
-            "on",
-            "`schema.table`, `SCHEMA name`, `CATALOG name` or `PATH url`",
+    /// When one of the three is not allowed.
+    pub fn parse(right: &str, object: &str, to: &str, naming: Naming) -> Result<Self, GrantError> {
+        let error = |field, allowed| GrantError { field, allowed };
+        let right = Right::parse(right).ok_or(error(
+            "right",
+            "one of SELECT, MODIFY, CREATE, OWN, PATH and CODE",
         ))?;
-        let fits = match right {
-            Right::Path => kind == ObjectKind::Path,
-            Right::Code => kind == ObjectKind::Code,
-            _ => !matches!(kind, ObjectKind::Path | ObjectKind::Code),
-        };
-        if !fits {
-            let allowed =
-                "`PATH url` for the right PATH, nothing for CODE, and names for all others";
-            return Err(("on", allowed));
-        }
-        let to = to.trim();
-        let to = match to.split_at_checked(GROUP.len()) {
-            Some((word, group)) if word.eq_ignore_ascii_case(GROUP) => format!("{GROUP}{group}"),
-            _ => to.to_owned(),
-        };
-        if to.is_empty() || to.contains(char::is_control) {
-            return Err(("to", "a user, `group name` or `everyone`"));
-        }
+        let (kind, name) = match right {
+            Right::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
+            Right::Code => Err(error(
+                "object",
+                "nothing, because the right CODE has no object",
+            )),
+            Right::Path => {
+                parse_path(object).ok_or(error("object", "a path, such as `s3a://data/in`"))
+            }
+            _ => parse_object(object, naming).ok_or(error("object", naming.examples())),
+        }?;
+        let to =
+            parse_principal(to).ok_or(error("to", "`user:NAME`, `group:NAME` or `everyone`"))?;
         Ok(Self {
             right: right.into(),
             kind: kind.into(),
             name,
             to,
         })
+    }
+
+    /// Parses an object for a search, without a right. A text with a slash or a colon is a path.
+    ///
+    /// # Errors
+    /// When the text is neither a name nor a path.
+    pub fn parse_object(object: &str, naming: Naming) -> Result<Self, GrantError> {
+        let is_path = object.contains(['/', ':']) && !object.contains('`');
+        let right = if is_path { Right::Path } else { Right::Select };
+        Self::parse(right.label(), object, EVERYONE, naming)
+    }
+
+    /// The object as [`Naming::Full`] reads it. Empty for `CODE`.
+    pub fn full_name(&self) -> String {
+        let object = self.object();
+        // Without its word, a schema inside a schema would be read as a table.
+        let needs_word = self.kind() == ObjectKind::Schema && self.name.len() > 2;
+        match object.split_once(' ') {
+            Some((_, name)) if self.kind() != ObjectKind::Table && !needs_word => name.to_owned(),
+            _ => object,
+        }
+    }
+
+    /// Who has the right: `user:bob`, `group:analysts` or `everyone`.
+    pub fn principal(&self) -> String {
+        match self.to.strip_prefix(GROUP) {
+            Some(group) => format!("group:{group}"),
+            None if self.to == EVERYONE => self.to.clone(),
+            None => format!("user:{}", self.to),
+        }
     }
 
     /// The object as after `ON` in SQL. Empty for `CODE`.
@@ -122,49 +161,101 @@ impl Grant {
 
     /// Whether this grant gives the right that `needed` names, to a user with these groups.
     pub fn covers(&self, needed: &Self, groups: &[String]) -> bool {
-        let is_for = self.to == needed.to
+        let gives = self.right == needed.right || self.right() == Right::Own;
+        gives && self.applies_to_user(&needed.to, groups) && self.applies_to_object(needed)
+    }
+
+    /// Whether the grant is for this user, for one of these groups, or for everyone.
+    pub fn applies_to_user(&self, user: &str, groups: &[String]) -> bool {
+        let group = self.to.strip_prefix(GROUP);
+        self.to == user
             || self.to == EVERYONE
-            || self
-                .to
-                .strip_prefix(GROUP)
-                .is_some_and(|group| groups.iter().any(|it| it == group));
-        let is_above = match needed.kind() {
-            ObjectKind::Path => {
-                let (folder, path) = (self.name.concat(), needed.name.concat());
+            || group.is_some_and(|group| groups.iter().any(|it| it == group))
+    }
+
+    /// Whether the grant is on the object of `other`, or on something that contains this object.
+    pub fn applies_to_object(&self, other: &Self) -> bool {
+        match (self.kind(), other.kind()) {
+            (ObjectKind::Path, ObjectKind::Path) => {
+                let (folder, path) = (self.name.concat(), other.name.concat());
                 let rest = path.strip_prefix(&folder);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             }
-            _ => needed.name.starts_with(&self.name),
-        };
-        let is_named = matches!(self.kind(), ObjectKind::Path | ObjectKind::Code);
-        let is_same_kind = !is_named || self.kind == needed.kind;
-        let gives = self.right == needed.right || self.right() == Right::Own;
-        is_for && is_above && is_same_kind && gives
+            (ObjectKind::Code, ObjectKind::Code) => true,
+            (ObjectKind::Path | ObjectKind::Code, _) | (_, ObjectKind::Path | ObjectKind::Code) => {
+                false
+            }
+            _ => other.name.starts_with(&self.name),
+        }
     }
 }
 
-fn parse_object(text: &str) -> Option<(ObjectKind, Vec<String>)> {
-    let text = text.trim();
-    let (word, rest) = text.split_once(char::is_whitespace).unwrap_or(("", text));
-    let rest = rest.trim();
-    let (kind, parts) = match word.to_ascii_uppercase().as_str() {
-        "" if rest.is_empty() => return Some((ObjectKind::Code, Vec::new())),
-        "PATH" => {
-            let url = rest.trim_matches('\'').trim_end_matches('/');
-            return Some((ObjectKind::Path, vec![url.to_owned()]));
+impl Naming {
+    fn examples(self) -> &'static str {
+        match self {
+            Self::Sql => "`schema.table`, `SCHEMA name` or `CATALOG name`",
+            Self::Full => "`catalog`, `catalog.schema` or `catalog.schema.table`",
         }
-        "CATALOG" => (ObjectKind::Catalog, 1..=1),
-        "SCHEMA" | "DATABASE" => (ObjectKind::Schema, 1..=usize::MAX),
-        "" | "TABLE" | "VIEW" => (ObjectKind::Table, 2..=usize::MAX),
-        _ => return None,
-    };
-    let mut name = parse_name(rest)?;
-    if !parts.contains(&name.len()) {
-        return None;
     }
-    let has_catalog = kind == ObjectKind::Catalog || name.len() > *parts.start();
-    if !has_catalog {
-        name.insert(0, DEFAULT_CATALOG.to_owned());
+}
+
+/// The text after a prefix, which can be in upper or lower case.
+fn after<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
+    let (first, rest) = text.split_at_checked(prefix.len())?;
+    first.eq_ignore_ascii_case(prefix).then(|| rest.trim())
+}
+
+/// Returns the name as SQL has it: `bob`, `group analysts` or `everyone`.
+fn parse_principal(text: &str) -> Option<String> {
+    let text = text.trim();
+    let (prefix, name) = if let Some(group) = after(text, "group:").or(after(text, GROUP)) {
+        (GROUP, group)
+    } else if let Some(user) = after(text, "user:") {
+        // Such a name would give the right to more than one user.
+        (
+            "",
+            Some(user).filter(|it| *it != EVERYONE && !it.starts_with(GROUP))?,
+        )
+    } else {
+        ("", text)
+    };
+    (!name.is_empty() && !name.contains(char::is_control)).then(|| format!("{prefix}{name}"))
+}
+
+fn parse_path(text: &str) -> Option<(ObjectKind, Vec<String>)> {
+    let text = text.trim();
+    let url = after(text, "PATH ").unwrap_or(text).trim_matches('\'');
+    let is_path = url.contains(['/', ':']);
+    let url = url.trim_end_matches('/');
+    (is_path && !url.is_empty()).then(|| (ObjectKind::Path, vec![url.to_owned()]))
+}
+
+fn parse_object(text: &str, naming: Naming) -> Option<(ObjectKind, Vec<String>)> {
+    const WORDS: [(&str, ObjectKind); 5] = [
+        ("CATALOG ", ObjectKind::Catalog),
+        ("SCHEMA ", ObjectKind::Schema),
+        ("DATABASE ", ObjectKind::Schema),
+        ("TABLE ", ObjectKind::Table),
+        ("VIEW ", ObjectKind::Table),
+    ];
+    let text = text.trim();
+    let mut words = WORDS.into_iter();
+    let word = words.find_map(|(word, kind)| Some((kind, after(text, word)?)));
+    let mut name = parse_name(word.map_or(text, |(_, rest)| rest))?;
+    let has_catalog =
+        naming == Naming::Full || name.first().is_some_and(|it| it == DEFAULT_CATALOG);
+    let kind = match (word, name.len()) {
+        (Some((kind, _)), _) => kind,
+        (None, 1) if has_catalog => ObjectKind::Catalog,
+        (None, 2) if has_catalog => ObjectKind::Schema,
+        (None, _) => ObjectKind::Table,
+    };
+    match (kind, name.len()) {
+        (ObjectKind::Catalog, 2..) | (ObjectKind::Table, 1) => return None,
+        (ObjectKind::Schema, 1) | (ObjectKind::Table, 2) => {
+            name.insert(0, DEFAULT_CATALOG.to_owned())
+        }
+        _ => {}
     }
     Some((kind, name))
 }
@@ -177,7 +268,7 @@ fn parse_name(text: &str) -> Option<Vec<String>> {
         match letter {
             '`' => is_quoted = !is_quoted,
             '.' if !is_quoted => parts.push(String::new()),
-            letter if is_quoted || !letter.is_whitespace() => {
+            letter if is_quoted || !(letter.is_whitespace() || "/:".contains(letter)) => {
                 parts.last_mut()?.extend(letter.to_lowercase());
             }
             _ => return None,
@@ -193,7 +284,7 @@ mod tests {
     fn grant(text: &str) -> Grant {
         let (right, rest) = text.split_once(" ON ").unwrap_or((text, ""));
         let (object, to) = rest.split_once(" TO ").unwrap();
-        Grant::parse(right, object, to).unwrap()
+        Grant::parse(right, object, to, Naming::Sql).unwrap()
     }
 
     #[test]
@@ -227,24 +318,69 @@ mod tests {
             ("CODE", "", "bob", "CODE TO bob"),
         ] {
             assert_eq!(
-                Grant::parse(right, object, to).unwrap().text(),
+                Grant::parse(right, object, to, Naming::Sql).unwrap().text(),
                 expected,
                 "{object}"
             );
         }
         for (right, object, to, field) in [
             ("READ", "a.b", "bob", "right"),
-            ("SELECT", "orders", "bob", "on"),
-            ("SELECT", "a..b", "bob", "on"),
-            ("SELECT", "", "bob", "on"),
-            ("SELECT", "PATH /x", "bob", "on"),
-            ("CODE", "a.b", "bob", "on"),
+            ("SELECT", "orders", "bob", "object"),
+            ("SELECT", "a..b", "bob", "object"),
+            ("SELECT", "", "bob", "object"),
+            ("SELECT", "PATH /x", "bob", "object"),
+            ("CODE", "a.b", "bob", "object"),
+            ("PATH", "a.b", "bob", "object"),
+            ("SELECT", "s3a://data", "bob", "object"),
             ("SELECT", "a.b", " ", "to"),
+            ("SELECT", "a.b", "group:", "to"),
+            ("SELECT", "a.b", "user:everyone", "to"),
         ] {
             assert_eq!(
-                Grant::parse(right, object, to).unwrap_err().0,
+                Grant::parse(right, object, to, Naming::Sql)
+                    .unwrap_err()
+                    .field,
                 field,
                 "{right} {object}"
+            );
+        }
+    }
+
+    #[test]
+    fn full_names_begin_with_the_catalog_and_are_written_as_they_are_read() {
+        for (right, object, to, expected) in [
+            ("OWN", "ice", "user:bob", "OWN ON CATALOG ice TO bob"),
+            (
+                "CREATE",
+                "ice.sales",
+                "group:a b",
+                "CREATE ON SCHEMA ice.sales TO group a b",
+            ),
+            (
+                "SELECT",
+                "ice.sales.`a b`",
+                "everyone",
+                "SELECT ON ice.sales.`a b` TO everyone",
+            ),
+            (
+                "SELECT",
+                "SCHEMA ice.a.b",
+                "user:bob",
+                "SELECT ON SCHEMA ice.a.b TO bob",
+            ),
+            (
+                "PATH",
+                "s3a://data/a b",
+                "user:bob",
+                "PATH ON PATH s3a://data/a b TO bob",
+            ),
+            ("CODE", "", "user:bob", "CODE TO bob"),
+        ] {
+            let grant = Grant::parse(right, object, to, Naming::Full).unwrap();
+            assert_eq!(grant.text(), expected);
+            assert_eq!(
+                (grant.full_name(), grant.principal()),
+                (object.into(), to.into())
             );
         }
     }

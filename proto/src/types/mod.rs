@@ -9,6 +9,7 @@ mod ids;
 mod job_properties;
 mod limits;
 mod pool_terms;
+mod session_state;
 mod transitions;
 mod upload;
 
@@ -16,8 +17,9 @@ pub use address::{Address, InvalidAddress, is_host_name};
 pub use change::Change;
 pub use demand::{EndpointDemand, EntryState, PoolDemand, QueueEntry, QueueId};
 pub use error_class::ErrorClass;
-pub use grants::{EVERYONE, RIGHTS};
+pub use grants::{EVERYONE, GrantError, Naming, RIGHTS};
 pub use ids::{BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, SessionId, UserName};
 pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use limits::{admin_reserve, user_share};
+pub use session_state::{LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 pub use upload::UploadReference;

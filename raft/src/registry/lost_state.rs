@@ -44,9 +44,19 @@ pub(super) fn record_loss(session: &mut SessionRecord, reason: &str, now: u64) {
         return;
     }
     let users = std::mem::take(&mut session.users);
-    if !std::mem::take(&mut session.has_state) {
-        return;
+    if std::mem::take(&mut session.has_state) {
+        add_loss(session, users, reason, now);
     }
+}
+
+/// Records that the session continues in another Spark session, but without a part of its state.
+pub(super) fn record_partial_loss(session: &mut SessionRecord, reason: &str, now: u64) {
+    if !session.users.is_empty() {
+        add_loss(session, session.users.clone(), reason, now);
+    }
+}
+
+fn add_loss(session: &mut SessionRecord, users: Vec<u64>, reason: &str, now: u64) {
     let lost = session.lost_state.get_or_insert_default();
     lost.at_ms = now;
     reason.clone_into(&mut lost.reason);
@@ -79,12 +89,15 @@ pub(super) fn unreported_loss<'a>(session: &'a SessionRecord, user: &str) -> Opt
     lost.users.contains(&hash_of(user)).then_some(lost)
 }
 
-/// The error of a statement that is refused because of lost state.
-pub(super) fn refusal(lost: &LostState) -> StatementError {
-    ErrorClass::SessionReset.error(format!(
+/// The error of a statement that is refused because of lost state. `is_partial` = the rest of the state was restored.
+pub(super) fn refusal(reason: &str, is_partial: bool) -> StatementError {
+    let loss = if is_partial {
+        "the session continues in another Spark session, but a part of what earlier statements have set is gone"
+    } else {
         "the Spark session of earlier statements is gone, and with it what they may have set: the current schema, \
-         settings, temporary views, variables, functions. The statement was not run. Set again what it needs, then \
-         repeat it. Reason: {}",
-        lost.reason
+         settings, temporary views, variables, functions"
+    };
+    ErrorClass::SessionReset.error(format!(
+        "{loss}. The statement was not run. Set again what it needs, then repeat it. Reason: {reason}"
     ))
 }

@@ -33,6 +33,9 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(15);
 const LINES: u64 = 400;
 /// Number of clients that submit batches.
 const CLIENTS: u32 = 4;
+/// A client submits its next batch when the program of this many batches earlier has begun. So kills meet submissions
+/// during the whole run.
+const AHEAD: usize = 3;
 
 /// Options of a run.
 #[derive(Debug, Clone, Copy)]
@@ -217,7 +220,20 @@ impl Client {
         for number in 0..count {
             let name = format!("once-{}", Marker::new());
             let lines = self.dice.below(LINES) + 1;
-            let batch = if number < with_context {
+            if let Some(earlier) = submitted
+                .len()
+                .checked_sub(AHEAD)
+                .and_then(|at| submitted.get(at))
+            {
+                let Submitted { name, .. } = earlier;
+                // If it never begins, the check at the end says so.
+                let _ = until("a program to begin", ANSWER_WITHIN, || async {
+                    Ok(self.program.has_begun(name))
+                })
+                .await;
+            }
+            // Those with a SparkContext are spread over the run.
+            let batch = if number * with_context % count < with_context {
                 self.program.batch_with_context(&name, lines, 0)
             } else {
                 self.program.batch(&name, lines, 0)

@@ -82,6 +82,12 @@ impl Program {
         }
     }
 
+    /// Whether the program of the batch with this name has begun.
+    #[must_use]
+    pub fn has_begun(&self, name: &str) -> bool {
+        self.notes.join(name).exists()
+    }
+
     /// How often the program has run, by the name of the batch.
     ///
     /// # Errors

@@ -8,12 +8,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use super::command::create_token;
-use super::libra::Libra;
+use super::libra::{Libra, libra_binary};
 use super::process::GroupProcess;
 use super::variables::required;
 
-/// Time limit for one script of [`run_users`].
-const USERS_TIME_LIMIT: Duration = Duration::from_secs(300);
+/// Time limit for one script of [`run_users`]. It is long enough for many repetitions; nextest ends other tests earlier.
+const USERS_TIME_LIMIT: Duration = Duration::from_secs(1_200);
 
 /// A command that runs Python with the newest PySpark, pandas and Arrow.
 ///
@@ -31,10 +31,12 @@ pub fn pyspark() -> Result<Command> {
 
 /// Runs a Python script of the folder `tests/tests` as users of a node.
 ///
-/// The script gets the URL of the REST API, the addresses of Spark Connect and Flight SQL, and `arguments`.
+/// The script gets the URL of the REST API, the addresses of Spark Connect and Flight SQL, and `arguments`. It can run
+/// `libra admin`. What it prints goes to the output of the test.
 ///
 /// # Errors
 /// If the script fails, or does not end in time. The error has what it printed.
+#[expect(clippy::print_stdout, reason = "scripts print what they have measured")]
 pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -42,10 +44,13 @@ pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result
     command.arg(path.join(script)).arg(node.api.base());
     command.args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")));
     command.args(arguments).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.env("LIBRA_TEST_BIN", libra_binary()?);
+    command.env("LIBRA_ADMIN_ENDPOINT", format!("127.0.0.1:{}", node.grpc()));
     let mut process = GroupProcess::start(script, command, &folder.path().join("log"))?;
     let ended = process.ended(USERS_TIME_LIMIT).await;
     let succeeded = ended.is_ok_and(|status| status.success());
     ensure!(succeeded, "{}", process.printed()?);
+    print!("{}", process.printed()?);
     Ok(())
 }
 

@@ -231,14 +231,16 @@ impl Standalone {
     /// Settings of coordinators that launch an application here for each session.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let conf = Self::conf().map(|(key, value)| format!("{key:?}: {value:?}"));
-        let port = format!("{SUBMISSION_PORT:?}: {:?}", self.submissions.to_string());
+        let (submissions, web) = (self.submissions, self.web);
+        let ports =
+            format!(r#""{SUBMISSION_PORT}": "{submissions}", "spark.master.ui.port": "{web}""#);
         let mut settings = vec![
             ("libra.session.mode", "ISOLATED".to_owned()),
             ("spark.launch.master", self.master()),
             ("spark.launch.spark-home", self.home.display().to_string()),
             (
                 "spark.launch.config",
-                format!("{{{}, {port}}}", conf.join(", ")),
+                format!("{{{}, {ports}}}", conf.join(", ")),
             ),
         ];
         settings.extend(built_plugin().map(|jar| ("spark.launch.jar", jar)));

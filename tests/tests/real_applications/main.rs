@@ -89,6 +89,8 @@ async fn check_independence(sessions: &[(&str, u32)]) -> Result<()> {
 
     // One driver dies: its session continues in another application, and the query runs again there.
     let long = Submit::sql("SELECT reflect('java.lang.Thread', 'sleep', bigint(12000))");
+    let repeat = Submit::sql("SET spark.libra.repeatQueriesWithCode = true");
+    api.run("ann", &repeat, TIME_LIMIT).await?;
     let mut running = Vec::new();
     for (id, _) in sessions {
         running.push(api.submit(id, &long).await?.job_id);

@@ -18,11 +18,19 @@ const LINES: u64 = 50;
 /// A program that Spark runs with executors.
 const JOB: &str = "
 import sys
+from pyspark import SparkFiles
 from pyspark.sql import SparkSession
 import helper
 
-spark = SparkSession.builder.getOrCreate()
+# As programs do that use Delta Lake or Iceberg.
+spark = SparkSession.builder.config('spark.sql.extensions', '').getOrCreate()
+assert 'libra' in spark.conf.get('spark.sql.sources.commitProtocolClass')
 rows = spark.range(0, 1000, 1, 2).count()
+
+def read_file(_):
+    print('a task reads', open(SparkFiles.get('data.txt')).read(), file=sys.stderr, flush=True)
+
+spark.sparkContext.parallelize([1], 1).foreach(read_file)
 user = spark.sql('SELECT current_user()').first()[0]
 print(helper.greet(sys.argv[1]), rows, 'rows for', user)
 if len(sys.argv) > 2:
@@ -54,9 +62,11 @@ async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
     let api = cluster.api(1)?;
     upload(api, "job.py", JOB).await?;
     upload(api, "helper.py", HELPER).await?;
+    upload(api, "data.txt", "the data").await?;
     let with = |args: &[&str]| SubmitBatchRequest {
         file: "libra:job.py".to_owned(),
         py_files: vec!["libra:helper.py".to_owned()],
+        files: vec!["libra:data.txt".to_owned()],
         args: args.iter().map(|it| (*it).to_owned()).collect(),
         ..SubmitBatchRequest::default()
     };
@@ -68,11 +78,14 @@ async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
     ensure!(good.state == BatchState::Succeeded, "{good:?}\n{text}");
     let expected = format!("hello 2026-12-01 1000 rows for {}", good.user);
     ensure!(text.contains(&expected), "{text}");
+    let is_of_task =
+        |line: &str| line.starts_with("[executor ") && line.ends_with("] a task reads the data");
+    ensure!(text.lines().any(is_of_task), "{text}");
     ensure!(
         good.exit_code == Some(0) && good.application_id.is_some(),
         "{good:?}"
     );
-    ensure!(good.usage.is_some_and(|usage| usage.tasks >= 2), "{good:?}");
+    ensure!(good.usage.tasks >= 2, "{good:?}");
 
     let bad = ended(api, &bad.batch_id, TIME_LIMIT).await?;
     let error = bad.error.clone().context("no error")?.message;

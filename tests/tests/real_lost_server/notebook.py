@@ -36,6 +36,8 @@ SQL = [
     ("CREATE TEMPORARY VIEW even AS SELECT * FROM numbers WHERE id % 2 = 0", "SELECT sum(id) FROM even", 20),
     ("CREATE TEMPORARY FUNCTION twice(x BIGINT) RETURNS BIGINT RETURN 2 * x", "SELECT twice(21)", 42),
     ("DECLARE VARIABLE day DATE DEFAULT DATE'2026-01-02'", "SELECT day", datetime.date(2026, 1, 2)),
+    ("CREATE TEMPORARY VIEW changed AS SELECT 1", "SELECT count(*) FROM changed", 1),
+    ("ALTER VIEW changed AS SELECT 2", "SELECT * FROM changed", 2),
 ]
 
 
@@ -107,11 +109,41 @@ def plus_offset(value):
 
 
 spark.udf.register("plus_one", plus_offset, LongType())
+
+
+@F.udtf(returnType="n: int")
+class Both:
+    def eval(self, n):
+        yield from [(n,), (-n,)]
+
+
+spark.udtf.register("both", Both)
+# The client compresses such a plan.
+spark.conf.set("spark.connect.session.planCompression.threshold", "1000")
+spark.client._plan_compression_threshold = 1000
+spark.sql(f"SELECT '{'x' * 5000}' AS text").createOrReplaceTempView("compressed")
 # The view above keeps the old rows.
 spark.sql("CREATE OR REPLACE TEMPORARY VIEW numbers AS SELECT id FROM range(10)")
 
 SLOW = "reflect('java.lang.Thread', 'sleep', 5000L) = 'null'"
 ends = {}
+# `reflect` is code, which may have effects. Only the first session says that its code has none.
+spark.conf.set("spark.libra.repeatQueriesWithCode", "true")
+careful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+# This session has something that cannot be kept.
+forgetful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+
+
+def error_of(run):
+    try:
+        run()
+    except Exception as error:
+        return str(error)
+    return ""
+
+
+def read_carefully():
+    ends["careful"] = error_of(careful.range(1).where(SLOW).collect)
 
 
 def read_slowly():
@@ -119,11 +151,9 @@ def read_slowly():
 
 
 def write_slowly():
-    try:
-        written = FOLDER / "written"
-        spark.sql(f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {SLOW}")
-    except Exception as error:
-        ends["write"] = str(error)
+    written = FOLDER / "written"
+    insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {SLOW}"
+    ends["write"] = error_of(lambda: spark.sql(insert))
 
 
 def read_everything():
@@ -137,6 +167,14 @@ def read_everything():
     assert spark.sql("SELECT max(n) FROM many").collect()[0][0] == 59_999
     assert [row.letter for row in spark.table("letters").collect()] == ["a", "b"]
     assert spark.sql("SELECT plus_one(n) AS m FROM letters").agg(F.sum("m")).collect()[0][0] == 5
+    assert spark.sql("SELECT count(*) FROM both(1)").collect()[0][0] == 2
+    assert spark.sql("SELECT length(text) FROM compressed").collect()[0][0] == 5000
+
+
+def stays():
+    """What all sessions would lose with their servers."""
+    with urllib.request.urlopen(f"{REST}/api/v1/sessions") as answer:
+        return [loss["what"] for session in json.load(answer)["sessions"] for loss in session["stays"]]
 
 
 def running():
@@ -147,10 +185,12 @@ def running():
 
 for loss in range(1, LOSSES + 1):
     ends.clear()
-    threads = [threading.Thread(target=run) for run in (read_slowly, write_slowly)]
+    forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")
+    assert stays() == ["global temporary view everywhere"], stays()
+    threads = [threading.Thread(target=run) for run in (read_slowly, read_carefully, write_slowly)]
     for thread in threads:
         thread.start()
-    while running() < 2:
+    while running() < len(threads):
         time.sleep(0.05)
     print("ready", flush=True)
     while not (FOLDER / str(loss)).exists():
@@ -163,6 +203,11 @@ for loss in range(1, LOSSES + 1):
     # A read runs again. Nobody knows whether a write has run.
     assert ends["read"] == 2, ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["write"], ends
+    assert "LIBRA_OUTCOME_UNKNOWN" in ends["careful"], ends
+    # The next statement after a loss is refused, once.
+    refusal = error_of(forgetful.range(1).collect)
+    assert "LIBRA_SESSION_RESET" in refusal and "everywhere" in refusal, refusal
+    assert forgetful.range(1).count() == 1 and not stays()
     assert not (FOLDER / "written" / "_SUCCESS").exists()
     read_everything()
     print("right", flush=True)

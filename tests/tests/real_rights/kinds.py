@@ -14,9 +14,10 @@ import traceback
 import zipfile
 from pathlib import Path
 
-from pyspark.sql.functions import udf
-from users import DENIED, USERS, session
+from pyspark.sql.functions import udf, udtf
+from users import DENIED, session, through_all_ports
 
+USERS = through_all_ports()
 FILES = Path(tempfile.mkdtemp())
 DATABASE = "jdbc:derby:memory:rights;create=true"
 ONE_ROW = "(VALUES 1) AS t(a)"
@@ -41,6 +42,7 @@ SETUP = [
     "DROP TABLE IF EXISTS sales.made",
     "DROP TABLE IF EXISTS sales.renamed",
     "DROP VIEW IF EXISTS sales.made_view",
+    "DROP FUNCTION IF EXISTS sales.one",
 ]
 
 
@@ -76,6 +78,48 @@ def write_stream(session):
 
 def python_function(session):
     return session.range(1).select(udf(lambda value: value, "long")("id")).collect()
+
+
+def python_table_function(session):
+    """Spark runs `analyze` before there is a plan. Without the right it must not run at all."""
+    mark = FILES / "analyzed"
+
+    class One:
+        @staticmethod
+        def analyze():
+            from pyspark.sql.types import IntegerType, StructType
+            from pyspark.sql.udtf import AnalyzeResult
+
+            mark.touch()
+            return AnalyzeResult(StructType().add("a", IntegerType()))
+
+        def eval(self):
+            yield (1,)
+
+    try:
+        session.udtf.register("one_row", udtf(One))
+        return session.sql("SELECT * FROM one_row()").schema
+    except Exception:
+        assert not mark.exists(), "the code has run"
+        raise
+
+
+def write_beside_view(session):
+    frame(session).createOrReplaceTempView("orders")
+    session.sql("USE sales")
+    try:
+        write("overwrite", "orders")(session)
+    finally:
+        session.sql("USE default")
+        session.catalog.dropTempView("orders")
+
+
+def write_at_path(session):
+    frame(session).write.mode("overwrite").option("path", f"{FILES}/new").saveAsTable("sales.of_bob")
+
+
+def write_database(session):
+    frame(session).write.mode("append").jdbc(DATABASE, "stored")
 
 
 # What it is, a statement or a function, and the grants that allow it.
@@ -124,6 +168,15 @@ KINDS = [
     ),
     ("CREATE VIEW", "CREATE VIEW sales.made_view AS SELECT * FROM sales.orders", CREATE + ORDERS),
     ("CREATE FUNCTION", "CREATE OR REPLACE FUNCTION sales.one() RETURNS INT RETURN 1", CREATE),
+    (
+        "a function that exists",
+        "CREATE OR REPLACE FUNCTION sales.count_orders() RETURNS BIGINT RETURN SELECT count(*) FROM sales.orders",
+        ["OWN ON SCHEMA sales"],
+    ),
+    ("a table of another source", "CREATE TABLE sales.made USING rate", CREATE + ["PATH ON 'source:rate'"]),
+    ("saveAsTable beside a view of that name", write_beside_view, OWN),
+    ("saveAsTable that replaces one's own table at a path", write_at_path, PATH),
+    ("SET SERDEPROPERTIES", f"ALTER TABLE sales.of_bob SET SERDEPROPERTIES (path = '{FILES}/new')", PATH),
     ("saveAsTable", write("error", "sales.made"), CREATE),
     ("saveAsTable that replaces", write("overwrite", "sales.replaced"), ["OWN ON sales.replaced"]),
     ("DROP TABLE", "DROP TABLE sales.orders", OWN),
@@ -151,12 +204,28 @@ KINDS = [
     ("a temporary view of files", f"CREATE OR REPLACE TEMPORARY VIEW f USING parquet OPTIONS (path '{FILES}/rows')", PATH),
     ("a table of a database", "SELECT * FROM sales.remote", ["SELECT ON sales.remote"]),
     ("a database", read_database, [f"PATH ON '{DATABASE}'"]),
+    ("a database to write", write_database, [f"PATH ON '{DATABASE}'"]),
+    ("INSERT into a table of a database", "INSERT INTO sales.stored VALUES (1, 2)", ["MODIFY ON sales.stored"]),
+    ("DESCRIBE of a table of a database", "DESCRIBE sales.stored", ["SELECT ON sales.stored"]),
+    ("ALTER of a table of a database", "ALTER TABLE sales.stored SET TBLPROPERTIES (a = 'b')", ["OWN ON sales.stored"]),
+    ("a Python table function", python_table_function, ["CODE"]),
     ("a Python function", python_function, ["CODE"]),
     ("a jar", upload_jar, ["CODE"]),
     ("reflect", "SELECT reflect('java.lang.Math', 'abs', -1)", ["CODE"]),
     ("TRANSFORM", "SELECT TRANSFORM(id) USING 'cat' AS (id) FROM VALUES (1) AS t(id)", ["CODE"]),
     ("ADD FILE", f"ADD FILE '{FILES}/file.txt'", ["CODE"]),
 ]
+
+
+def delete_through_view(session):
+    """Bob may read all the time."""
+    USERS["admin"][0]("GRANT SELECT ON ice.sales.orders TO bob")
+    try:
+        session.table("ice.sales.orders").createOrReplaceTempView("orders")
+        session.sql("DELETE FROM orders WHERE price > id")
+    finally:
+        USERS["admin"][0]("REVOKE SELECT ON ice.sales.orders FROM bob")
+
 
 ICE_SETUP = [
     "CREATE SCHEMA IF NOT EXISTS ice.sales",
@@ -191,6 +260,14 @@ ICE_KINDS = [
         ["CREATE ON SCHEMA ice.sales"] + READ_ICE,
     ),
     ("ADD COLUMN", "ALTER TABLE ice.sales.orders ADD COLUMN more INT", OWN_ICE),
+    ("a partition field", "ALTER TABLE ice.sales.orders ADD PARTITION FIELD id", OWN_ICE),
+    ("an order", "ALTER TABLE ice.sales.orders WRITE ORDERED BY id", OWN_ICE),
+    (
+        "a place for files",
+        f"ALTER TABLE ice.sales.orders SET TBLPROPERTIES ('write.data.path' = '{FILES}/ice')",
+        OWN_ICE + PATH,
+    ),
+    ("DELETE through a view", delete_through_view, CHANGE_ICE),
     ("REPLACE TABLE", "REPLACE TABLE ice.sales.parts (id INT) USING iceberg", ["OWN ON ice.sales.parts"]),
     ("DROP TABLE", "DROP TABLE ice.sales.orders", OWN_ICE),
 ]
@@ -232,8 +309,11 @@ def check(number, kind, bob):
     admin = USERS["admin"][0]
     if "LIBRA_TEST_REPEATS" not in os.environ:
         ports = [ports[number % len(ports)]]
-    if not all(refusal(run, action) for run in ports):
-        return f"{what}: not refused"
+    try:
+        if not all(refusal(run, action) for run in ports):
+            return f"{what}: not refused"
+    except Exception as error:
+        return f"{what}: another error: {str(error)[:300]}"
     for run in ports:
         for grant in grants:
             admin(f"GRANT {grant} TO bob")
@@ -255,6 +335,7 @@ def lists(bob):
     """What is wrong with the lists of tables."""
     alice = USERS["alice"][0]
     alice("DROP TABLE sales.replaced")
+    alice("DROP TABLE sales.of_bob")
     tables = [row.tableName for row in bob.sql("SHOW TABLES IN sales").collect() if not row.isTemporary]
     extended = bob.sql("SHOW TABLE EXTENDED IN sales LIKE '*'").collect()
     extended = [row.tableName for row in extended if not row.isTemporary]
@@ -266,6 +347,15 @@ def lists(bob):
     return None
 
 
+def settings(bob):
+    """What is wrong with the settings that give the names of tables their meaning."""
+    key = "spark.sql.catalog.other"
+    attempts = [(run, f"SET {key} = x") for run in USERS["bob"]] + [(lambda value: bob.conf.set(key, value), "x")]
+    if not all(refusal(*attempt) for attempt in attempts):
+        return f"Bob can set {key}"
+    return refusal(USERS["admin"][1], f"SET {key} = x")
+
+
 def main():
     admin, bob = USERS["admin"][0], session("bob")
     # Schemas of Iceberg can have no owner.
@@ -275,11 +365,15 @@ def main():
         frame(session("admin")).write.parquet(f"{FILES}/rows")
         (FILES / "file.txt").write_text("x")
         admin(f"CREATE TABLE sales.remote USING jdbc OPTIONS (url '{DATABASE}', dbtable '{ONE_ROW}')")
+        write_database(session("admin"))
+        admin(f"CREATE TABLE sales.stored USING jdbc OPTIONS (url '{DATABASE}', dbtable 'stored')")
+        admin("CREATE TABLE sales.of_bob (id INT, price INT) USING parquet")
+        admin("GRANT OWN ON sales.of_bob TO bob")
     kinds = KINDS if IS_SPARK else ICE_KINDS
     wrong = [check(number, kind, bob) for number, kind in enumerate(kinds)]
     if IS_SPARK:
         connect = USERS["bob"][1]
-        wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob)]
+        wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
     wrong = [error for error in wrong if error]
     print("\n".join(wrong))
     print(f"{len(kinds)} kinds, {len(wrong)} wrong")

@@ -1,19 +1,33 @@
 """Rights through REST, Spark Connect and Flight SQL: refused, granted, revoked and reported.
 
-See `users.py` for the arguments. LIBRA_TEST_REPEATS is the number of
-revocations under load, and of rounds of about ten statements whose missing rights are reported.
+See `users.py` for the arguments. One more follows: the number of revocations under load, and of rounds of about ten
+statements whose missing rights are reported.
 """
 
 import os
+import subprocess
+import sys
+import tempfile
 import threading
 import time
 import traceback
+import zipfile
+from pathlib import Path
 
-from users import DENIED, PORTS, USERS, call
+from users import DENIED, PORTS, TOKENS, call, flight_connection, remote, session, through_all_ports
 
 # Libra records the tables of a statement some seconds after its end.
 RECORDED_WITHIN = 40
-REPEATS = int(os.environ.get("LIBRA_TEST_REPEATS", 5))
+REPEATS = int(sys.argv[5])
+USERS = through_all_ports()
+FOLDER = Path(tempfile.mkdtemp())
+
+
+def shell(commands):
+    """Runs commands as an administrator, and returns what they print."""
+    path = f"{Path(os.environ['LIBRA_TEST_BIN']).parent}:{os.environ['PATH']}"
+    environment = {**os.environ, "PATH": path, "LIBRA_TOKEN": TOKENS["admin"]}
+    return subprocess.check_output(["sh", "-ec", commands], env=environment, text=True)
 
 
 def refused(user, sql):
@@ -59,6 +73,40 @@ def grants():
     refused("bob", "INSERT INTO salaries VALUES ('bob', 1000)")
 
 
+def lists():
+    """Flight SQL lists what a user may read. REST lists the grants that apply to a user or a table."""
+    USERS["alice"][0]("CREATE TABLE hidden (a INT) USING parquet")
+    catalogs = flight_connection("bob").adbc_get_objects(depth="tables").read_all().to_pylist()
+    schemas = [schema for catalog in catalogs for schema in catalog["catalog_db_schemas"]]
+    tables = [table["table_name"] for schema in schemas for table in schema["db_schema_tables"]]
+    assert tables == ["salaries"], tables
+    for user, query, expected in [
+        ("admin", "user=bob", ["group:analysts"]),
+        ("admin", "object=spark_catalog.default.hidden", ["user:alice"]),
+        ("bob", "", ["group:analysts"]),
+    ]:
+        found = call(user, "GET", f"rights?{query}")["grants"]
+        assert [it["to"] for it in found] == expected, found
+    assert "group analysts" in shell("libra admin rights list --user bob --object default.salaries")
+
+
+def dbt():
+    """dbt grants what its project says, reads the grants back, and revokes the others."""
+    (FOLDER / "models").mkdir()
+    (FOLDER / "dbt_project.yml").write_text("{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
+    output = "{type: spark, method: session, host: none, schema: default}"
+    (FOLDER / "profiles.yml").write_text(f"shop: {{target: test, outputs: {{test: {output}}}}}")
+    config = "{{ config(materialized='incremental', grants={'select': ['bob']}) }}"
+    (FOLDER / "models" / "totals.sql").write_text(f"{config} SELECT 1 AS n")
+    alice = USERS["alice"][0]
+    alice("CREATE TABLE totals (n INT) USING parquet")
+    alice("GRANT SELECT ON totals TO carol")
+    command = [Path(sys.executable).with_name("dbt"), "run", "--project-dir", FOLDER, "--profiles-dir", FOLDER]
+    subprocess.run(command, env={**os.environ, "SPARK_REMOTE": remote("alice")}, check=True)
+    granted = [row[0] for row in alice("SHOW GRANTS ON totals") if row[2] == "TABLE"]
+    assert granted == ["bob"], granted
+
+
 def views():
     """The recipe of the guide: columns hidden, and rows for their own user only."""
     alice = USERS["alice"][0]
@@ -87,7 +135,7 @@ def search():
 
 def revokes():
     """No statement that is sent after the answer to a revocation reads the table."""
-    grant = {"rights": ["SELECT"], "on": "default.salaries", "to": ["bob"]}
+    grant = {"right": "SELECT", "object": "spark_catalog.default.salaries", "to": "user:bob"}
     ended = threading.Event()
     read, denied = [], []
 
@@ -109,12 +157,12 @@ def revokes():
     revoked = []
     for _ in range(REPEATS):
         count = len(read)
-        call("admin", "POST", "rights/grant", grant)
+        call("admin", "POST", "rights", grant)
         # The grant is seen to work before it is revoked.
         while len(read) < count + len(PORTS):
             assert all(thread.is_alive() for thread in threads)
             time.sleep(0.01)
-        call("admin", "POST", "rights/revoke", grant)
+        call("admin", "DELETE", "rights", grant)
         since = time.monotonic()
         refused("bob", "SELECT count(*) FROM salaries")
         revoked.append((since, time.monotonic()))
@@ -152,6 +200,10 @@ def mixed(number):
 def mixed_load(path):
     """Runs them through all ports at once. Returns their errors."""
     errors = []
+    jar = FOLDER / "tool.jar"
+    with zipfile.ZipFile(jar, "w") as file:
+        file.writestr("tool.txt", "x")
+    session("bob").addArtifact(str(jar))
 
     def load(first, run):
         for number in range(first, REPEATS, len(PORTS)):
@@ -178,15 +230,14 @@ def report():
     errors = mixed_load(path)
     assert not errors, errors[:3]
     refused("reader", "INSERT INTO salaries VALUES ('bob', 1)")
-    expected = {"SELECT", "MODIFY", "CREATE", "PATH"}
+    expected = {"SELECT", "MODIFY", "CREATE", "PATH", "CODE"}
     deadline = time.monotonic() + RECORDED_WITHIN
     missing = []
     while {it["right"] for it in missing} != expected:
         assert time.monotonic() < deadline, missing
         missing = call("admin", "GET", "rights?missing=true")["grants"]
         time.sleep(0.2)
-    for it in missing:
-        call("admin", "POST", "rights/grant", {"rights": [it["right"]], "on": it["on"], "to": [it["to"]]})
+    shell(shell("libra admin rights missing"))
     assert not call("admin", "GET", "rights?missing=true")["grants"]
     call("admin", "PATCH", "settings", {"rights": "on"})
     errors = mixed_load(path)
@@ -195,8 +246,18 @@ def report():
     refused("bob", "DROP TABLE salaries")
 
 
+def reader():
+    """A token for reading only does nothing else, also while rights are off."""
+    call("admin", "PATCH", "settings", {"rights": "off"})
+    allowed("reader", "SELECT count(*) FROM hidden", [(0,)])
+    refused("reader", "INSERT INTO hidden VALUES (1)")
+    refused("reader", "DROP TABLE hidden")
+    USERS["bob"][0]("DROP TABLE hidden")
+
+
 def main():
-    for part in (grants, views, revokes, search, report):
+    # dbt takes long to start.
+    for part in (grants, lists, *([dbt] if REPEATS > 5 else []), views, revokes, search, report, reader):
         part()
         print(f"{part.__name__} done", flush=True)
 

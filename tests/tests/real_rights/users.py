@@ -40,8 +40,12 @@ def rest(user):
     return run
 
 
+def remote(user):
+    return f"sc://{CONNECT}/;authorization=Bearer%20{TOKENS[user]}"
+
+
 def session(user):
-    return SparkSession.builder.remote(f"sc://{CONNECT}/;authorization=Bearer%20{TOKENS[user]}").create()
+    return SparkSession.builder.remote(remote(user)).create()
 
 
 def connect(user):
@@ -49,9 +53,13 @@ def connect(user):
     return lambda sql: [tuple(row) for row in spark.sql(sql).collect()]
 
 
-def flight(user):
+def flight_connection(user):
     login = {"adbc.flight.sql.authorization_header": f"Bearer {TOKENS[user]}"}
-    connection = dbapi.connect(f"grpc+tcp://{FLIGHT}", login, autocommit=True)
+    return dbapi.connect(f"grpc+tcp://{FLIGHT}", login, autocommit=True)
+
+
+def flight(user):
+    connection = flight_connection(user)
 
     def run(sql):
         with connection.cursor() as cursor:
@@ -62,5 +70,8 @@ def flight(user):
 
 
 PORTS = [rest, connect, flight]
-# A function for each port that runs a statement and returns its rows.
-USERS = {user: [port(user) for port in PORTS] for user in TOKENS}
+
+
+def through_all_ports():
+    """For each user, a function for each port that runs a statement and returns its rows."""
+    return {user: [port(user) for port in PORTS] for user in TOKENS}

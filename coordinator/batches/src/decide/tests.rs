@@ -141,3 +141,16 @@ fn pools_share_the_drivers() {
     assert_eq!(next(Order::Fair, 5), [9, 10, 2, 11]);
     assert_eq!(next(Order::Fifo, 4), [2, 3, 4]);
 }
+
+#[test]
+fn drivers_leave_room_for_an_executor() {
+    for (machines, largest, expected) in [
+        (&[4_096][..], 1_024, Some(3)),
+        // The rest of each machine is too small for anybody.
+        (&[1_536, 1_536, 1_536], 1_024, Some(2)),
+        (&[1_024], 2_048, Some(1)),
+        (&[], 1_024, None),
+    ] {
+        assert_eq!(max_drivers(machines, largest), expected, "{machines:?}");
+    }
+}

@@ -9,7 +9,9 @@ use libra_config::Launch;
 use reqwest::{Certificate, Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use super::{CLASS, DriverState, JAVA_OPTIONS, Order, REQUEST_TIMEOUT, SubmitError, Target};
+use super::{
+    CLASS, DriverState, JAVA_OPTIONS, Order, REQUEST_TIMEOUT, SubmitError, Target, mebibytes,
+};
 
 const SCHEME: &str = "k8s://";
 /// Kubernetes puts the credentials of a pod here.
@@ -28,7 +30,11 @@ const CA_FILE: &str = "spark.kubernetes.authenticate.submission.caCertFile";
 const SPARK_HOME: &str = "/opt/spark";
 /// Memory of the user's program, and of everything else in the pod.
 const DRIVER_MEMORY: (&str, &str) = ("spark.driver.memory", "1g");
-const OVERHEAD_MIB: u64 = 512;
+const OVERHEAD: (&str, &str) = ("spark.driver.memoryOverhead", "512m");
+/// Settings of the operator for the pod, as `spark-submit` reads them.
+const PULL_SECRETS: &str = "spark.kubernetes.container.image.pullSecrets";
+const VARIABLES: &str = "spark.kubernetes.driverEnv.";
+const SECRET_VARIABLES: &str = "spark.kubernetes.driver.secretKeyRef.";
 
 pub(super) struct Kubernetes {
     client: Client,
@@ -126,6 +132,11 @@ impl Target for Kubernetes {
             "asked Kubernetes to delete the pod of a driver"
         );
     }
+
+    /// Kubernetes keeps a pod that has ended until somebody deletes it.
+    async fn forget(&self, submission: &str) {
+        self.kill(submission).await;
+    }
 }
 
 /// The name of the pod. Another cluster of Libra in this namespace can have a batch with the same number, so the name also
@@ -153,9 +164,11 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
     let conf = &launch.conf;
     let image = IMAGES.iter().find_map(|key| conf.get(*key));
     let image = image.ok_or_else(|| format!("spark.launch.config has no {}", IMAGES[1]))?;
-    let memory = order.conf.get(DRIVER_MEMORY.0);
-    let memory = memory.map_or(DRIVER_MEMORY.1, String::as_str);
-    let memory = mebibytes(memory).ok_or_else(|| format!("{}: {memory}", DRIVER_MEMORY.0))?;
+    let size = |(key, default): (&str, &str)| {
+        let value = order.conf.get(key).map_or(default, String::as_str);
+        mebibytes(key, value).ok_or_else(|| format!("{key}: {value}"))
+    };
+    let memory = format!("{}Mi", size(DRIVER_MEMORY)? + size(OVERHEAD)?);
     let jar = order.jar.strip_prefix("local://").unwrap_or(&order.jar);
     let mut command = vec!["java".to_owned()];
     command.extend(JAVA_OPTIONS.map(str::to_owned));
@@ -166,6 +179,14 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
         .environment
         .iter()
         .map(|(name, value)| json!({ "name": name, "value": value }))
+        .collect();
+    environment.extend(conf.iter().filter_map(|(key, value)| variable(key, value)));
+    let pull_secrets = conf
+        .get(PULL_SECRETS)
+        .into_iter()
+        .flat_map(|it| it.split(','));
+    let pull_secrets: Vec<Value> = pull_secrets
+        .map(|name| json!({ "name": name.trim() }))
         .collect();
     environment.push(json!({ "name": "SPARK_HOME", "value": SPARK_HOME }));
     // Executors cannot resolve the name of a pod, so Spark must use its address.
@@ -187,6 +208,7 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
             // Libra itself decides whether a driver may start again.
             "restartPolicy": "Never",
             "serviceAccountName": conf.get(SERVICE_ACCOUNT),
+            "imagePullSecrets": pull_secrets,
             "containers": [{
                 "name": "spark-kubernetes-driver",
                 "image": image,
@@ -194,26 +216,22 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
                 "args": command,
                 "env": environment,
                 "resources": {
-                    "requests": { "memory": format!("{}Mi", memory + OVERHEAD_MIB) },
-                    "limits": { "memory": format!("{}Mi", memory + OVERHEAD_MIB) },
+                    "requests": { "memory": memory },
+                    "limits": { "memory": memory },
                 },
             }],
         },
     }))
 }
 
-/// The value of a memory setting of Spark, in MiB.
-fn mebibytes(text: &str) -> Option<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    let text = text.strip_suffix('b').unwrap_or(&text);
-    let (number, factor) = match text.strip_suffix(['m', 'g', 't']) {
-        Some(number) if text.ends_with('g') => (number, 1 << 10),
-        Some(number) if text.ends_with('t') => (number, 1 << 20),
-        Some(number) => (number, 1),
-        // As in Spark, a number without a unit is in MiB.
-        None => (text, 1),
-    };
-    number.parse::<u64>().ok()?.checked_mul(factor)
+/// The environment variable that a Spark setting gives to the driver; `None` if it gives none.
+fn variable(key: &str, value: &str) -> Option<Value> {
+    if let Some(name) = key.strip_prefix(VARIABLES) {
+        return Some(json!({ "name": name, "value": value }));
+    }
+    let name = key.strip_prefix(SECRET_VARIABLES)?;
+    let (secret, key) = value.split_once(':')?;
+    Some(json!({ "name": name, "valueFrom": { "secretKeyRef": { "name": secret, "key": key } } }))
 }
 
 #[cfg(test)]
@@ -229,7 +247,11 @@ mod tests {
         };
         let mut launch = Launch {
             master: Some("k8s://https://api:6443".to_owned()),
-            conf: conf(&[(IMAGES[1], "spark:4")]),
+            conf: conf(&[
+                (IMAGES[1], "spark:4"),
+                (PULL_SECRETS, "registry"),
+                ("spark.kubernetes.driver.secretKeyRef.S3_KEY", "s3:key"),
+            ]),
             ..Launch::default()
         };
         let order = Order {
@@ -245,6 +267,11 @@ mod tests {
         assert_eq!(created["metadata"]["name"], "libra-batch-7-2-0a1b2c3d");
         let container = &created["spec"]["containers"][0];
         assert_eq!(container["resources"]["limits"]["memory"], "2560Mi");
+        assert_eq!(created["spec"]["imagePullSecrets"][0]["name"], "registry");
+        assert_eq!(
+            container["env"][1]["valueFrom"]["secretKeyRef"]["name"],
+            "s3"
+        );
         let arguments = container["args"].as_array().unwrap();
         let arguments: Vec<_> = arguments.iter().filter_map(Value::as_str).collect();
         assert_eq!(
@@ -265,18 +292,5 @@ mod tests {
         let failed = json!({ "phase": "Failed", "containerStatuses": [killed] });
         let text = "its pod has failed: OOMKilled".to_owned();
         assert_eq!(of(failed), DriverState::Gone(text));
-    }
-
-    #[test]
-    fn memory_is_read_as_spark_does() {
-        for (text, expected) in [
-            ("1g", Some(1_024)),
-            ("512m", Some(512)),
-            ("2GB", Some(2_048)),
-            ("700", Some(700)),
-            ("much", None),
-        ] {
-            assert_eq!(mebibytes(text), expected, "{text}");
-        }
     }
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use libra_config::{DeployMode, Launch, Manager};
+use libra_config::{Launch, Manager, quantity};
 
 /// The main class of a driver, in Libra's plug-in.
 const CLASS: &str = "org.libra.spark.BatchDriver";
@@ -76,19 +76,26 @@ pub(crate) trait Target: Send + Sync {
 
     /// Asks the cluster manager to end a driver.
     async fn kill(&self, submission: &str);
+
+    /// Removes what the cluster manager keeps of a driver that has done its work.
+    async fn forget(&self, _submission: &str) {}
+
+    /// The memory of each machine that drivers share with executors, in MiB. Empty if that is not known.
+    async fn machines(&self) -> Vec<u64> {
+        Vec::new()
+    }
 }
 
 /// The place that `spark.launch` names. `folder` is for the files of drivers on this machine.
 pub(crate) fn of(launch: &Launch, folder: &Path) -> Result<Box<dyn Target>, String> {
-    if launch.deploy_mode() == DeployMode::Client {
-        return Ok(Box::new(local::Local::new(launch, folder)));
-    }
     Ok(match launch.manager() {
-        Some(Manager::Standalone) => Box::new(standalone::Standalone::new(launch)?),
+        _ if launch.runs_batches_on_coordinator() => Box::new(local::Local::new(launch, folder)),
         Some(Manager::Kubernetes) => Box::new(kubernetes::Kubernetes::new(launch)?),
-        // YARN starts no process without a Spark application. So the driver runs here, and its program uses YARN.
-        Some(Manager::Yarn | Manager::Local | Manager::LocalCluster) | None => {
-            Box::new(local::Local::new(launch, folder))
-        }
+        _ => Box::new(standalone::Standalone::new(launch)?),
     })
+}
+
+/// The value of one of Spark's memory settings, in MiB. `None` if the value is invalid.
+pub(crate) fn mebibytes(key: &str, value: &str) -> Option<u64> {
+    Some(quantity(key, value)? >> 20)
 }

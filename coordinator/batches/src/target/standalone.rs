@@ -14,12 +14,28 @@ use super::{CLASS, DriverState, JAVA_OPTIONS, Order, REQUEST_TIMEOUT, SubmitErro
 const SCHEME: &str = "spark://";
 /// The setting with the port of the submission server, and its default.
 const PORT: (&str, &str) = ("spark.master.rest.port", "6066");
+/// The setting with the port of the master's web UI, and its default. Only the UI lists the workers.
+const UI_PORT: (&str, &str) = ("spark.master.ui.port", "8080");
 const DRIVER_MEMORY: (&str, &str) = ("spark.driver.memory", "1g");
 
 pub(super) struct Standalone {
     client: Client,
     /// URLs of the submission servers. Of several masters, one is active.
     servers: Vec<String>,
+    /// URLs of the masters' pages that list their workers.
+    worker_lists: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct WorkerList {
+    workers: Vec<Worker>,
+}
+
+#[derive(Deserialize)]
+struct Worker {
+    state: String,
+    /// In MiB.
+    memory: u64,
 }
 
 /// An answer of the submission server.
@@ -40,7 +56,11 @@ impl Standalone {
         let url = servers.first().map_or("", String::as_str);
         let client = libra_cli::http_client(url).timeout(REQUEST_TIMEOUT);
         let client = client.build().map_err(|error| error.to_string())?;
-        Ok(Self { client, servers })
+        Ok(Self {
+            client,
+            servers,
+            worker_lists: urls(launch, UI_PORT, "/json/"),
+        })
     }
 
     /// Sends a request to the masters until the active one answers.
@@ -81,16 +101,40 @@ impl Target for Standalone {
         let answer = self.ask(kill).await;
         tracing::info!(submission, ?answer, "asked the master to end a driver");
     }
+
+    async fn machines(&self) -> Vec<u64> {
+        let mut memory = Vec::new();
+        // A master that stands by has no workers.
+        for url in &self.worker_lists {
+            let list = async {
+                self.client
+                    .get(url)
+                    .send()
+                    .await?
+                    .json::<WorkerList>()
+                    .await
+            };
+            let workers = list.await.map(|it| it.workers).unwrap_or_default();
+            let alive = workers.into_iter().filter(|it| it.state == "ALIVE");
+            memory.extend(alive.map(|worker| worker.memory));
+        }
+        memory
+    }
 }
 
 /// URLs of the submission servers of all masters in `spark.launch.master`.
 fn servers(launch: &Launch) -> Vec<String> {
+    urls(launch, PORT, "/v1/submissions")
+}
+
+/// A URL for each master. `port` is a setting and its default.
+fn urls(launch: &Launch, port: (&str, &str), path: &str) -> Vec<String> {
     let master = launch.master.as_deref().unwrap_or_default();
     let hosts = master.strip_prefix(SCHEME).unwrap_or_default().split(',');
-    let port = launch.conf.get(PORT.0).map_or(PORT.1, String::as_str);
+    let port = launch.conf.get(port.0).map_or(port.1, String::as_str);
     let hosts = hosts.map(|address| address.rsplit_once(':').map_or(address, |(host, _)| host));
     hosts
-        .map(|host| format!("http://{host}:{port}/v1/submissions"))
+        .map(|host| format!("http://{host}:{port}{path}"))
         .collect()
 }
 

@@ -14,7 +14,16 @@ use crate::output::{Cell, Change, Page, Printable, Sink, or_empty, watch};
 #[derive(Debug, Subcommand)]
 pub(super) enum RightsCommand {
     /// Lists the granted rights.
-    List(WatchArguments),
+    List {
+        /// Only the rights of this user, also those of the user's groups and of everyone.
+        #[arg(long)]
+        user: Option<String>,
+        /// Only the rights on this object, also those on its schema and catalog.
+        #[arg(long)]
+        object: Option<String>,
+        #[command(flatten)]
+        every: WatchArguments,
+    },
     /// Prints the commands that grant the rights which statements lacked.
     ///
     /// Libra records these rights while the setting `rights` is `report`.
@@ -24,7 +33,7 @@ pub(super) enum RightsCommand {
     Grant {
         #[command(flatten)]
         what: ObjectArguments,
-        /// A user, `group NAME` or `everyone`; may be given several times.
+        /// A user, `group:NAME` or `everyone`; may be given several times.
         #[arg(long, value_name = "NAME", required = true)]
         to: Vec<String>,
     },
@@ -32,7 +41,7 @@ pub(super) enum RightsCommand {
     Revoke {
         #[command(flatten)]
         what: ObjectArguments,
-        /// A user, `group NAME` or `everyone`; may be given several times.
+        /// A user, `group:NAME` or `everyone`; may be given several times.
         #[arg(long, value_name = "NAME", required = true)]
         from: Vec<String>,
     },
@@ -41,8 +50,8 @@ pub(super) enum RightsCommand {
 const EXAMPLES: &str = "\
 Examples:
   libra admin rights grant SELECT sales.orders --to bob
-  libra admin rights grant SELECT,MODIFY SCHEMA sales --to 'group analysts'
-  libra admin rights grant PATH PATH s3a://data/in --to everyone
+  libra admin rights grant SELECT,MODIFY SCHEMA sales --to group:analysts
+  libra admin rights grant PATH s3a://data/in --to everyone
   libra admin rights grant CODE --to carol";
 
 #[derive(Debug, Args)]
@@ -50,7 +59,7 @@ pub(super) struct ObjectArguments {
     /// SELECT, MODIFY, CREATE, OWN, PATH or CODE; several are separated by commas.
     #[arg(value_name = "RIGHT")]
     rights: String,
-    /// The object: `schema.table`, `SCHEMA name`, `CATALOG name` or `PATH url`; nothing for CODE.
+    /// The object: `schema.table`, `SCHEMA name`, `CATALOG name` or a path; nothing for CODE.
     #[arg(value_name = "OBJECT", num_args = 0..=2)]
     on: Vec<String>,
 }
@@ -62,13 +71,24 @@ pub(super) async fn rights(
     command: RightsCommand,
 ) -> Result<(), AdminError> {
     let (what, to, revoke) = match command {
-        RightsCommand::List(every) => {
-            let request = ListGrantsRequest { missing: false };
-            let read = async || call!(client, "list rights", list_grants(request));
+        RightsCommand::List {
+            user,
+            object,
+            every,
+        } => {
+            let request = ListGrantsRequest {
+                missing: false,
+                user,
+                object,
+            };
+            let read = async || call!(client, "list rights", list_grants(request.clone()));
             return watch(sink, every.every, "libra admin rights list", read).await;
         }
         RightsCommand::Missing => {
-            let request = ListGrantsRequest { missing: true };
+            let request = ListGrantsRequest {
+                missing: true,
+                ..ListGrantsRequest::default()
+            };
             let ListGrantsResponse { grants } =
                 call!(client, "list missing rights", list_grants(request))?;
             return sink.show(&Missing { grants });

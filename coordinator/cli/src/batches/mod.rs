@@ -88,9 +88,19 @@ async fn write_log(calls: &Calls, id: &str, follows: bool) -> Result<(), BatchEr
                 Err(_) => break false,
             }
         };
-        // A coordinator that shuts down ends the log early.
-        if is_complete && (!follows || read(calls, id, 0).await?.state.has_ended()) {
-            return Ok(());
+        if !is_complete {
+            continue;
         }
+        // A coordinator that shuts down ends the log early.
+        let batch = read(calls, id, 0).await?;
+        let has_ended = batch.state.has_ended();
+        let log = batch.log.filter(|_| has_ended);
+        if log.is_some_and(|log| (from as u64) < log.length) || (follows && !has_ended) {
+            continue;
+        }
+        if log.is_some_and(|log| log.truncated) {
+            crate::tell("the log ends here: the output was longer than libra.batches.log-bytes");
+        }
+        return Ok(());
     }
 }

@@ -198,7 +198,10 @@ async fn follow(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
         }
         tokio::time::sleep(QUEUE_POLL).await;
     }
-    write_log(calls, id, true).await?;
+    // The exit code must be that of the program, or a scheduler would run it again.
+    if let Err(error) = write_log(calls, id, true).await {
+        tell(&format!("the rest of the log is not shown: {error}"));
+    }
     loop {
         let batch = read(calls, id, POLL_SECONDS).await?;
         if batch.state.has_ended() {

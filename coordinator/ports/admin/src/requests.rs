@@ -8,10 +8,12 @@ use libra_front::Failure;
 use libra_proto::admin::watch_events_request::Begin;
 use libra_proto::admin::{StatementFilter as FilterMessage, *};
 use libra_proto::events::EventKind;
+use libra_proto::registry::GrantChange;
+use libra_proto::types::Naming;
 use libra_proto::types::{InvalidId, NodeId};
 use libra_service::{
-    Allowed, Caller, EventFilter, NewToken, PoolChange, RightsChange, ServiceError, SessionFilter,
-    StatementFilter,
+    Allowed, Caller, EventFilter, GrantFilter, NewToken, PoolChange, ServiceError, SessionFilter,
+    StatementFilter, parse_grant,
 };
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
@@ -523,9 +525,14 @@ impl AdminService {
     pub(super) async fn list_grants(
         &self,
         caller: &Caller,
-        ListGrantsRequest { missing }: ListGrantsRequest,
+        request: ListGrantsRequest,
     ) -> Result<ListGrantsResponse, Failure> {
-        let grants = self.service.grants(caller, missing).await?;
+        let filter = GrantFilter {
+            missing: request.missing,
+            user: request.user.as_deref(),
+            object: request.object.as_deref().map(|it| (it, Naming::Sql)),
+        };
+        let grants = self.service.grants(caller, filter).await?;
         let grants = grants.into_iter().map(responses::grant).collect();
         Ok(ListGrantsResponse { grants })
     }
@@ -535,13 +542,17 @@ impl AdminService {
         caller: &Caller,
         request: ChangeGrantsRequest,
     ) -> Result<ChangeGrantsResponse, Failure> {
-        let change = RightsChange {
-            rights: request.rights,
-            on: request.on,
-            to: request.to,
-            is_revoke: request.revoke,
+        let mut grants = Vec::new();
+        for right in &request.rights {
+            for to in &request.to {
+                grants.push(parse_grant(right, &request.on, to, Naming::Sql)?);
+            }
+        }
+        let change = match request.revoke {
+            true => GrantChange::Revoke,
+            false => GrantChange::Grant,
         };
-        let changed = self.service.change_rights(caller, &change).await?;
+        let changed = self.service.change_rights(caller, grants, change).await?;
         Ok(ChangeGrantsResponse { changed })
     }
 

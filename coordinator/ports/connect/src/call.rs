@@ -86,6 +86,8 @@ pub(super) struct Call {
     pub(super) rights: StatementAccess,
     /// The client's request, if it is a query that can run again after the loss of its Spark server.
     pub(super) query: Option<Bytes>,
+    /// True while it is certain that no Spark server has received the call's operation.
+    pub(super) is_unsent: bool,
 }
 
 impl Connect {
@@ -152,9 +154,13 @@ impl Connect {
             pool: named_pool(&parts.headers)?,
             ..NewClientSession::default()
         };
+        let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
+        let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
         let call = Call {
             access: access.clone(),
-            upstream: self.upstreams.find(&caller, method, &ids, new).await?,
+            is_unsent: method == Method::ExecutePlan
+                && ids.operation_id.as_deref().is_some_and(is_new),
+            upstream,
             method,
             path: parts.uri,
             headers: parts.headers,
@@ -184,6 +190,7 @@ impl Connect {
             let Some(loss) = loss_in(&response) else {
                 return response;
             };
+            call.is_unsent &= classify(&loss) != SparkErrorKind::Unreachable;
             let lost = Arc::clone(&call.upstream);
             if !is_about_connection(&loss) {
                 let reason = loss.message().to_owned();
@@ -213,9 +220,10 @@ impl Connect {
     /// If this takes too long for one call, the response makes the client reattach, and [`Connect::reattach`] goes on.
     pub(super) fn execute_again(
         &self,
-        call: Call,
+        mut call: Call,
         message: Bytes,
     ) -> BoxFuture<'static, http::Response<Body>> {
+        call.is_unsent = false;
         let connect = self.clone();
         Box::pin(async move {
             let response = connect
@@ -325,14 +333,19 @@ impl Connect {
         rest: Messages,
         may_copy: bool,
     ) -> Result<http::Response<Body>, Failure> {
-        if self.service.checks_rights(&call.caller) {
-            // Nothing is committed for an upload, and its messages cannot be sent again. So the plug-in gets the latest
-            // grants before.
+        // Nothing is committed for an upload, and its messages cannot be sent again. So the plug-in gets the latest grants
+        // before. It must also hear that rights are no longer checked.
+        let checks_rights = self.service.checks_rights(&call.caller);
+        if checks_rights {
             self.service.read_index(&call.caller).await?;
-            if let Some(state) = call.upstream.client.state() {
-                let pushed = call.upstream.client.push(&state).await;
-                pushed.map_err(|error| Status::unavailable(error.to_string()))?;
-            }
+        }
+        let client = &call.upstream.client;
+        if let Some(state) = client
+            .state()
+            .filter(|_| checks_rights || call.upstream.keeps_state)
+        {
+            let pushed = client.push(&state).await;
+            pushed.map_err(|error| Status::unavailable(error.to_string()))?;
         }
         let sent = Arc::clone(call);
         let unread = (Some(first), rest, call.access.clone());

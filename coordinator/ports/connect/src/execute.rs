@@ -248,7 +248,7 @@ impl Connect {
     /// Waits for a slot, then sends the operation's plan to Spark.
     pub(super) async fn run(
         &self,
-        call: Call,
+        mut call: Call,
         record: &StatementRecord,
         stream: OperationStream,
     ) -> Result<http::Response<Body>, Failure> {
@@ -259,6 +259,7 @@ impl Connect {
         let Some(plan) = self.operations.take_plan(job) else {
             return Err(status::operation_not_found(&record.operation_id).into());
         };
+        call.rights.runs_again = record.has_run_again && !call.is_unsent;
         let response = self.send(&call, plan, Some(&record.pool)).await?;
         Ok(self.watch(&call, response, stream, reattachable))
     }

@@ -45,6 +45,15 @@ impl BatchFiles {
                 Err(error) => failed = Some(error),
             }
         }
+        if !has_answer {
+            // The history names only the first holders. Other nodes may have got copies since.
+            for node in peers.others() {
+                let read = peers.read_file(node.node_id, key.to_message(), from, MAX_READ_BYTES);
+                if let Some(response) = read.await.ok().filter(|it| !it.data.is_empty()) {
+                    return Ok(response.data);
+                }
+            }
+        }
         match failed {
             _ if has_answer => Ok(Bytes::new()),
             Some(error) => Err(error.into()),

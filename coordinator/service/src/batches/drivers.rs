@@ -154,13 +154,15 @@ impl Service {
         let wanted = self.view(|registry| registry.log_nodes_for(&holders, id.0));
         let present: Vec<u64> = holders.iter().map(|it| it.node_id).collect();
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
-        if driver == known && !has_new_node {
+        let usage = report.usage.map(Into::into).or(batch.usage);
+        if driver == known && usage == batch.usage && !has_new_node {
             return Ok(Arc::clone(batch));
         }
         let update = command::Kind::UpdateBatch(UpdateBatch {
             batch: id.0,
             driver: Some(driver),
             log_nodes: if has_new_node { wanted } else { Vec::new() },
+            usage,
         });
         match self.try_propose(caller, update).await? {
             // Refused if the batch has ended in the meantime.

@@ -131,6 +131,13 @@ fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceEr
         {
             let allowed = format!("`libra:` and a file name: {}", error.allowed);
             errors.push(FieldError::new(field, reference, allowed));
+        } else if reference.trim_start_matches("libra:").starts_with('-') {
+            // spark-submit would read it as an option.
+            errors.push(FieldError::new(
+                field,
+                reference,
+                "a name, path or URL that does not begin with `-`",
+            ));
         } else if reference.contains(',') {
             // spark-submit takes a list of files as one text.
             errors.push(FieldError::new(

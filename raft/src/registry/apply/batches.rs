@@ -112,6 +112,7 @@ impl Step<'_> {
         let holders = self.registry.holders(&command.log_nodes);
         self.registry.update_batch(id, |batch| {
             batch.driver = Some(driver);
+            batch.usage = command.usage.or(batch.usage);
             if !holders.is_empty() {
                 batch.log.get_or_insert_default().holders = holders;
             }
@@ -143,7 +144,7 @@ impl Step<'_> {
         };
         self.registry.update_batch(id, |batch| {
             batch.exit_code = command.exit_code;
-            batch.usage = command.usage;
+            batch.usage = command.usage.or(batch.usage);
             batch.log = Some(log).filter(|log| !log.holders.is_empty());
         });
         self.finish_batch(id, state, error);

@@ -21,6 +21,7 @@ impl Step<'_> {
         }
         let change = command.change();
         let mut changed: Vec<String> = Vec::new();
+        let missing = self.registry.grants().filter(|it| it.is_missing).count();
         for grant in &command.grants {
             let text = grant.text();
             let grants = &mut self.registry.records.grants;
@@ -38,7 +39,7 @@ impl Step<'_> {
                     true
                 }
                 GrantChange::Revoke => grants.remove(&text).is_some() && known == Some(false),
-                GrantChange::Report if known.is_none() && grants.len() < MAX_MISSING => {
+                GrantChange::Report if known.is_none() && missing + changed.len() < MAX_MISSING => {
                     grants.insert(text.clone(), record(true));
                     true
                 }

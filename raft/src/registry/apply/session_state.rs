@@ -10,7 +10,7 @@ use libra_proto::registry::{
     NoteSessionState, RejectionCode, ResetSession, SessionState, SessionStateChange,
     SessionStateRecord, StatementRecord, StatementState,
 };
-use libra_proto::types::ErrorClass;
+use libra_proto::types::{ErrorClass, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -18,10 +18,9 @@ use super::ends::End;
 use super::sessions::replace_spark_session;
 use super::{Outcome, Step, done};
 use crate::registry::error::reject;
+use crate::registry::lost_state;
 use crate::registry::records::{SHARING_LEVEL, has_intent};
 
-/// Maximum size of the state of one session, in bytes.
-const MAX_SESSION_BYTES: u64 = 4 << 20;
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
 const MAX_TOTAL_BYTES: u64 = 256 << 20;
 
@@ -53,7 +52,8 @@ impl Step<'_> {
             session_id: id.to_owned(),
             last: change.last,
             objects: earlier.chain(&change.objects).cloned().collect(),
-            too_large: change.since > 0 && known.is_some_and(|known| known.too_large),
+            too_large: change.too_large
+                || (change.since > 0 && known.is_some_and(|known| known.too_large)),
         };
         self.put_session_state(next);
         self.session_changed(id);
@@ -65,11 +65,35 @@ impl Step<'_> {
         self.registry.remove_session_state(&state.session_id);
         let bytes = state.encoded_len() as u64;
         let total = self.registry.session_state_bytes().saturating_add(bytes);
-        if state.too_large || bytes > MAX_SESSION_BYTES || total > MAX_TOTAL_BYTES {
+        if state.too_large || bytes > MAX_SESSION_STATE_BYTES || total > MAX_TOTAL_BYTES {
             state.too_large = true;
             state.objects.clear();
         }
         self.registry.put_session_state(state);
+    }
+
+    /// Records that a session was opened without a part of its state. Without that part, a statement could use another
+    /// table than its user means. So waiting statements fail, and so does the next statement of each other user.
+    pub(super) fn lose_part_of_state(&mut self, id: &str, reason: &str) {
+        if let Some(state) = self.registry.records.session_states.get(id) {
+            let mut rest = SessionStateRecord::clone(state);
+            rest.too_large = false;
+            rest.objects.retain(|object| object.kind != LOST_OBJECT);
+            self.put_session_state(rest);
+        }
+        let now = self.now;
+        self.registry.update_session(id, |session| {
+            lost_state::record_partial_loss(session, reason, now);
+        });
+        for job in self.active_jobs(id) {
+            let Ok(user) = self.statement(job).map(|it| it.user.clone()) else {
+                continue;
+            };
+            self.end(job, End::failed(lost_state::refusal(reason, true)));
+            self.registry.amend_session(id, |session| {
+                lost_state::record_refusal(session, &user);
+            });
+        }
     }
 
     /// Copies the state of a session for its clone.

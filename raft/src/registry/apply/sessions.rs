@@ -302,7 +302,7 @@ impl Step<'_> {
             spark_session_id: incarnation.spark_session_id.clone(),
             spark_version: incarnation.spark_version.clone(),
         }));
-        let (now, level) = (self.now, self.registry.feature_level());
+        let level = self.registry.feature_level();
         self.registry
             .update_session(&command.session_id, |session| {
                 session.set_state(SessionState::Open);
@@ -315,10 +315,10 @@ impl Step<'_> {
                     id.clone_into(&mut client.server_side_session_id);
                 }
                 session.incarnation = Some(incarnation);
-                if !command.not_restored.is_empty() {
-                    lost_state::record_loss(session, &command.not_restored, now);
-                }
             });
+        if !command.not_restored.is_empty() && level >= SHARING_LEVEL {
+            self.lose_part_of_state(&command.session_id, &command.not_restored);
+        }
         self.session_changed(&command.session_id);
         Ok(done(true))
     }

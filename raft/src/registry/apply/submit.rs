@@ -28,11 +28,20 @@ fn record_use(session: &mut SessionRecord, command: &Submit, state: StatementSta
     {
         client.pool.clone_from(&command.pool);
     }
-    // Clients that send their own operations learn from Spark if their session is lost. So nothing is recorded for
-    // them.
-    if command.forwarded.is_none() && !state.has_ended() {
+    if !learns_from_spark(session, command) && !state.has_ended() {
         lost_state::record_statement(session, &command.user, command.changes_session);
     }
+}
+
+/// Whether Spark itself tells the client about a lost session. That holds for clients that send their own operations,
+/// unless Libra continues their session elsewhere.
+fn learns_from_spark(session: &SessionRecord, command: &Submit) -> bool {
+    command.forwarded.is_some() && !session.keeps_state
+}
+
+/// Whether the session's last loss was one of a part of its state.
+fn is_partial(session: &SessionRecord) -> bool {
+    session.resets.last().is_some_and(|reset| reset.kept_state)
 }
 
 fn if_valid_length(text: &str, max_bytes: usize) -> String {
@@ -111,15 +120,12 @@ impl Step<'_> {
     }
 
     /// The error for a statement that may rely on state that was lost with an earlier Spark session; `None` if there
-    /// is no such loss, or if the user knows of it. Clients that send their own operations learn of the loss from
-    /// Spark.
+    /// is no such loss, or if the user knows of it.
     fn loss_unknown_to_sender(&self, command: &Submit) -> Option<StatementError> {
         let session = self.session(&command.session_id).ok()?;
         let lost = lost_state::unreported_loss(session, &command.user)?;
-        command
-            .forwarded
-            .is_none()
-            .then(|| lost_state::refusal(lost))
+        (!learns_from_spark(session, command))
+            .then(|| lost_state::refusal(&lost.reason, is_partial(session)))
     }
 
     /// Returns the statement if it was already created by this request, or by an earlier request with the same

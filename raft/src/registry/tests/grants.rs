@@ -10,7 +10,15 @@ use crate::registry::{Registry, SHARING_LEVEL};
 
 fn change(change: GrantChange, to: &str) -> Kind {
     Kind::ChangeGrants(ChangeGrants {
-        grants: vec![Grant::parse("SELECT", "sales.orders", to).unwrap()],
+        grants: vec![
+            Grant::parse(
+                "SELECT",
+                "sales.orders",
+                to,
+                libra_proto::types::Naming::Sql,
+            )
+            .unwrap(),
+        ],
         change: change.into(),
     })
 }
@@ -60,8 +68,8 @@ fn groups_are_those_of_the_last_statement() {
         operation += 1;
         let access = StatementAccess {
             groups: groups.iter().map(|group| (*group).to_owned()).collect(),
-            is_admin: false,
             is_reader,
+            ..StatementAccess::default()
         };
         let before = bench.registry.settings_changed_at();
         let submitted = bench.submitted(Kind::Submit(Submit {

@@ -27,6 +27,7 @@ fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateChange {
         last: numbers.last().copied().unwrap_or(since),
         kept: kept.to_vec(),
         objects: numbers.iter().map(object).collect(),
+        too_large: false,
     }
 }
 
@@ -203,6 +204,45 @@ fn a_lost_server_takes_nothing_with_it_but_the_outcome_of_writes() {
     assert_eq!(bench.jobs(start(&[1, 3])), [1, 3]);
     assert_eq!(bench.statement(1).spark_session_id, "spark-b");
     assert_eq!(bench.registry.slots_taken(OTHER), 2);
+}
+
+#[test]
+fn after_a_partial_loss_each_user_is_refused_once() {
+    let mut bench = bench();
+    let of = |user: &str, operation| {
+        Kind::Submit(Submit {
+            user: user.to_owned(),
+            only_reads: true,
+            ..submit_to("a", "default", operation)
+        })
+    };
+    bench.done(of("ann", "ends"));
+    bench.done(ends(1, StatementState::Succeeded));
+    bench.done(of("bob", "runs"));
+    bench.done(note(SessionStateChange {
+        too_large: true,
+        last: 1,
+        ..change(0, &[], &[])
+    }));
+    bench.done(Kind::ResetSession(move_to(OTHER)));
+    bench.done(Kind::OpenSession(OpenSession {
+        session_id: "a".to_owned(),
+        epoch: 2,
+        incarnation: Some(incarnation("spark-b")),
+        keeps_state: true,
+        not_restored: "its state was too large to keep".to_owned(),
+    }));
+    assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET", "it waited");
+    let state = bench.registry.session_state(&"a".parse().unwrap());
+    assert!(!state.unwrap().too_large, "nothing more can be lost");
+    bench.done(of("ann", "is told"));
+    assert_eq!(bench.error_class(3), "LIBRA_SESSION_RESET");
+    bench.done(of("ann", "goes on"));
+    bench.done(of("bob", "knows it"));
+    assert_eq!(
+        [bench.state(4), bench.state(5)],
+        [StatementState::Running; 2]
+    );
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn over_http(rows: Vec<(&str, &str, &str, Right)>, job: &str) -> Vec<Row> {
 fn rest(job: &str) -> Vec<Row> {
     let submit = r#"{"code": "SELECT 1"}"#;
     let pool = r#"{"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}"#;
-    let rights = r#"{"rights": ["SELECT"], "on": "a.b", "to": ["x"]}"#;
+    let rights = r#"{"right": "SELECT", "object": "a.b", "to": "user:x"}"#;
     let settings = r#"{"session.max-sessions": 99}"#;
     over_http(vec![
         ("GET /actuator", "", "", OPEN),
@@ -95,9 +95,9 @@ fn rest(job: &str) -> Vec<Row> {
         ("PUT /api/v1/pools/{name}", "/api/v1/pools/p", pool, ADMINISTER),
         ("PATCH /api/v1/pools/{name}", "/api/v1/pools/p", r#"{"weight": 2}"#, ADMINISTER),
         ("DELETE /api/v1/pools/{name}", "/api/v1/pools/p", "", ADMINISTER),
-        ("GET /api/v1/rights", "", "", OBSERVE),
-        ("POST /api/v1/rights/grant", "", rights, ADMINISTER),
-        ("POST /api/v1/rights/revoke", "", rights, ADMINISTER),
+        ("GET /api/v1/rights", "", "", KNOWN),
+        ("POST /api/v1/rights", "", rights, ADMINISTER),
+        ("DELETE /api/v1/rights", "", rights, ADMINISTER),
         ("GET /api/v1/settings", "", "", OBSERVE),
         ("PATCH /api/v1/settings", "", settings, ADMINISTER),
         ("GET /api/v1/usage", "", "", KNOWN),

@@ -137,7 +137,7 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
                 Some(Ok((from, end))) => { (output(id, from, &end)) }
             }
         }
-        @if let Some(usage) = batch.usage { (consumed(&usage.into())) }
+        @if batch.usage.tasks > 0 { (consumed(&batch.usage.into())) }
     };
     Ok(visit.page(&batch.batch_id, "/batches", &content))
 }

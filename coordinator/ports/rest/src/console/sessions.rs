@@ -117,10 +117,10 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
                 ul { @for moved in session.moves.iter().rev() { li { (time(moved.at.millis())) ": " (moved.reason) } } }
             }
         }
-        @if let Some(stays) = session.stays.as_ref().filter(|stays| !stays.is_empty()) {
+        @if !session.stays.is_empty() {
             section {
                 h2 { "Lost if Spark ends" }
-                ul { @for thing in stays { li { (thing.what) ": " (thing.why) } } }
+                ul { @for thing in &session.stays { li { (thing.what) ": " (thing.why) } } }
             }
         }
         @if !session.conf.is_empty() {

@@ -4,26 +4,29 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use libra_api::{ChangeRightsRequest, Grant, GrantList};
-use libra_service::RightsChange;
+use libra_api::{Grant, GrantList, RightRequest};
+use libra_proto::registry::GrantChange;
+use libra_proto::types::Naming;
+use libra_service::{GrantFilter, parse_grant};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
-use crate::extract::JsonBody;
+use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(grant))
-        .routes(routes!(revoke))
+    OpenApiRouter::new().routes(routes!(list, grant, revoke))
 }
 
-/// Lists the granted rights.
+/// Lists the granted rights. Users see their own, and those on objects for which they have the right `OWN`.
 #[utoipa::path(get, path = "/api/v1/rights", operation_id = "listRights", tag = "rights",
     params(
+        ("user" = Option<String>, Query, example = "bob", description =
+            "Only the rights of this user, also those of the user's groups and of everyone"),
+        ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
+            "Only the rights on this object, also those on the schema, catalog or folder that contains it"),
         ("missing" = Option<bool>, Query, description =
             "List the rights that statements lacked while `rights` was `report`, and that nobody has granted \
              since"),
@@ -32,54 +35,85 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ),
     responses((status = 200, description = "The grants", body = GrantList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["missing"]);
+    let mut query = head.read_query(&["user", "object", "missing"]);
     let (missing, stale) = (query.flag("missing"), query.flag("stale"));
+    let mut text = |name| {
+        query
+            .parsed::<String>(name, "a text")
+            .filter(|it| !it.is_empty())
+    };
+    let (user, object) = (text("user"), text("object"));
     query.finish()?;
     let caller = head.caller(&api).with_stale_reads(stale);
-    let grants = api.service().grants(&caller, missing).await?;
+    let filter = GrantFilter {
+        missing,
+        user: user.as_deref(),
+        object: object.as_deref().map(|it| (it, Naming::Full)),
+    };
+    let grants = api.service().grants(&caller, filter).await?;
     let grants = grants.iter().map(Grant::from).collect();
     let response = Json(GrantList { grants }).into_response();
     Ok(mark_if_stale(&api, stale, response))
 }
 
-/// Grants rights. Statements that are submitted after the answer have them.
-#[utoipa::path(post, path = "/api/v1/rights/grant", operation_id = "grantRights", tag = "rights",
-    request_body = ChangeRightsRequest,
-    responses((status = 204, description = "Granted")))]
+/// Grants a right. Statements that are submitted after the answer have it.
+#[utoipa::path(post, path = "/api/v1/rights", operation_id = "grantRight", tag = "rights",
+    request_body = RightRequest,
+    responses((status = 201, description = "Granted, now or earlier", body = RightRequest)))]
 pub(crate) async fn grant(
     State(api): State<Api>,
     head: Head,
-    body: JsonBody<ChangeRightsRequest>,
-) -> Result<StatusCode, Problem> {
-    change(&api, &head, body.value, false).await
+    body: JsonBody<RightRequest>,
+) -> Result<Response, Problem> {
+    head.query(&[]).finish()?;
+    let granted = change(&api, &head, body.value, GrantChange::Grant).await?;
+    Ok((StatusCode::CREATED, Json(granted)).into_response())
 }
 
-/// Revokes rights. Statements that are submitted after the answer lack them.
-#[utoipa::path(post, path = "/api/v1/rights/revoke", operation_id = "revokeRights", tag = "rights",
-    request_body = ChangeRightsRequest,
-    responses((status = 204, description = "Revoked")))]
+/// Revokes a right. Statements that are submitted after the answer lack it.
+///
+/// The three values can be in the body or in the query, because some clients send no body with DELETE.
+#[utoipa::path(delete, path = "/api/v1/rights", operation_id = "revokeRight", tag = "rights",
+    params(
+        ("right" = Option<String>, Query, example = "SELECT", description = "As in the body"),
+        ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description = "As in the body"),
+        ("to" = Option<String>, Query, example = "user:bob", description = "As in the body"),
+    ),
+    request_body = Option<RightRequest>,
+    responses((status = 204, description = "Revoked, or never granted")))]
 pub(crate) async fn revoke(
     State(api): State<Api>,
     head: Head,
-    body: JsonBody<ChangeRightsRequest>,
+    OptionalJsonBody(body): OptionalJsonBody<RightRequest>,
 ) -> Result<StatusCode, Problem> {
-    change(&api, &head, body.value, true).await
+    let mut query = head.query(&["right", "object", "to"]);
+    let mut value = |name, in_body| query.parsed(name, "a text").unwrap_or(in_body);
+    let request = RightRequest {
+        right: value("right", body.value.right),
+        object: value("object", body.value.object),
+        to: value("to", body.value.to),
+    };
+    query.finish()?;
+    change(&api, &head, request, GrantChange::Revoke).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
+/// Returns the right as Libra has read it.
 async fn change(
     api: &Api,
     head: &Head,
-    request: ChangeRightsRequest,
-    is_revoke: bool,
-) -> Result<StatusCode, Problem> {
-    head.query(&[]).finish()?;
-    let change = RightsChange {
-        rights: request.rights,
-        on: request.on,
-        to: request.to,
-        is_revoke,
+    request: RightRequest,
+    change: GrantChange,
+) -> Result<RightRequest, Problem> {
+    let grant = parse_grant(&request.right, &request.object, &request.to, Naming::Full)?;
+    let parsed = RightRequest {
+        right: grant.right().label().to_owned(),
+        object: grant.full_name(),
+        to: grant.principal(),
     };
     let caller = head.caller(api);
-    api.service().change_rights(&caller, &change).await?;
-    Ok(StatusCode::NO_CONTENT)
+    api.service()
+        .change_rights(&caller, vec![grant], change)
+        .await?;
+    Ok(parsed)
 }

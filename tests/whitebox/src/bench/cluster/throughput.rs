@@ -18,9 +18,8 @@ use libra_tests::scene::{stub, three_nodes};
 
 /// Minimum throughput of three nodes, in statements per second.
 const MIN_THROUGHPUT: Goal = Goal::AtLeast(2_000.0);
-/// Minimum throughput compared with an older build.
-const MIN_SPEEDUP: Goal = Goal::AtLeast(4.0 / 3.0);
-const BEFORE: &str = "3 nodes before";
+/// Each side, and the same side with an older build.
+const BEFORE: [(&str, &str); 2] = [(ONE, "1 node before"), (THREE, "3 nodes before")];
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The coordinators of one side, with their process ids.
@@ -38,6 +37,14 @@ impl Side {
             name,
             connections: through(&cluster.apis()).into(),
             pids: pids.collect::<Result<_>>()?,
+        })
+    }
+
+    fn single(name: &'static str, node: &Libra) -> Result<Self> {
+        Ok(Self {
+            name,
+            connections: through(std::slice::from_ref(&node.api)).into(),
+            pids: vec![node.coordinator()?],
         })
     }
 
@@ -61,27 +68,17 @@ impl Side {
 pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let stub = stub().await?;
     let slots = options.clients.iter().copied().max().unwrap_or(1);
-    let single = Libra::on(stub.connection_string())
-        .binary(Some(libra_binary()?))
-        .set("libra.scheduler.slots", slots)
-        .start()
-        .await?;
-    let nodes = || three_nodes(&stub).set("libra.scheduler.slots", slots);
-    let cluster = nodes().binary(libra_binary()?).start().await?;
-    let mut sides = vec![
-        Side {
-            name: ONE,
-            connections: through(std::slice::from_ref(&single.api)).into(),
-            pids: vec![single.coordinator()?],
-        },
-        Side::of(THREE, &cluster)?,
-    ];
-    let older = match std::env::var_os("LIBRA_TEST_BIN_BEFORE") {
-        Some(older) => Some(nodes().binary(older.into()).start().await?),
-        None => None,
-    };
-    if let Some(older) = &older {
-        sides.push(Side::of(BEFORE, older)?);
+    let older = std::env::var_os("LIBRA_TEST_BIN_BEFORE");
+    let mut builds = vec![(libra_binary()?, BEFORE.map(|(now, _)| now))];
+    builds.extend(older.map(|older| (older.into(), BEFORE.map(|(_, before)| before))));
+    let (mut sides, mut processes) = (Vec::new(), Vec::new());
+    for (binary, [one, three]) in builds {
+        let single = Libra::on(stub.connection_string()).binary(Some(binary.clone()));
+        let single = single.set("libra.scheduler.slots", slots).start().await?;
+        let cluster = three_nodes(&stub).set("libra.scheduler.slots", slots);
+        let cluster = cluster.binary(binary).start().await?;
+        sides.extend([Side::single(one, &single)?, Side::of(three, &cluster)?]);
+        processes.push((single, cluster));
     }
     for side in &sides {
         side.throughput(slots, WARM_UP).await?;
@@ -136,11 +133,23 @@ async fn measure_with(
         let used = median(&report.values(&cpu, side.name));
         report.figure(format!("{cpu}, {}", side.name), used, "ms");
     }
-    let before = report.values(&measure, BEFORE);
-    if !before.is_empty() {
-        let ratios: Vec<f64> = three.iter().zip(&before).map(|(t, b)| t / b).collect();
-        let name = format!("{measure}, {THREE} to {BEFORE}");
-        report.judge(name, median(&ratios), "", MIN_SPEEDUP);
+    for (now, before) in BEFORE {
+        // A new build must not be worse than an older one.
+        for (measure, goal) in [(&measure, Goal::AtLeast(1.0)), (&cpu, Goal::AtMost(1.0))] {
+            let pairs = report
+                .values(measure, now)
+                .into_iter()
+                .zip(report.values(measure, before));
+            let ratios: Vec<f64> = pairs.map(|(now, before)| now / before).collect();
+            if !ratios.is_empty() {
+                report.judge(
+                    format!("{measure}, {now} to {before}"),
+                    median(&ratios),
+                    "",
+                    goal,
+                );
+            }
+        }
     }
     Ok(median(&three))
 }

@@ -22,7 +22,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             by_node.insert(node.id(), endpoint);
         }
     }
-    catalogs(&endpoints, findings);
+    let mut configured = facts.diagnosed().map(|(_, it)| &it.metastore);
+    catalogs(&endpoints, configured.find(|it| !it.is_empty()), findings);
     kept_slots(&facts.cluster.kept_slots, findings);
     for (name, by_node) in &endpoints {
         reachability(name, by_node, findings);
@@ -31,6 +32,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         plugin(name, by_node, findings);
         read_limits(name, by_node, findings);
         safeguards(name, by_node, findings);
+        token(name, by_node, findings);
         task_reaper(name, by_node, findings);
         let without = answered.iter().filter(|node| !by_node.contains_key(node));
         let without: Vec<_> = without.collect();
@@ -49,15 +51,21 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Checks whether sessions see the same tables on all endpoints.
-fn catalogs(endpoints: &BTreeMap<&str, EndpointByNode<'_>>, findings: &mut Findings) {
+/// Checks whether sessions see the same tables on all endpoints, and in the applications that Libra starts with the
+/// `configured` metastore.
+fn catalogs(
+    endpoints: &BTreeMap<&str, EndpointByNode<'_>>,
+    configured: Option<&String>,
+    findings: &mut Findings,
+) {
     let metastore_of = |by_node: &EndpointByNode<'_>| {
         let mut known = by_node.values().filter_map(|it| it.metastore.clone());
         known.next()
     };
     let known = endpoints.iter();
     let known = known.filter_map(|(name, by_node)| Some((*name, metastore_of(by_node)?)));
-    let known: Vec<(&str, String)> = known.collect();
+    let configured = configured.map(|it| ("spark.catalog", it.clone()));
+    let known: Vec<(&str, String)> = known.chain(configured).collect();
     let metastores: BTreeSet<&String> = known.iter().map(|(_, metastore)| metastore).collect();
     let is_shared = metastores.len() == 1 && !metastores.contains(&String::new());
     if known.len() < 2 || is_shared {
@@ -225,6 +233,20 @@ fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings)
                 "two INSERTs into one table of {name} at the same time can lose rows, though both succeed"
             ),
             "start Spark with the plug-in of this version (deploy/spark-plugin)",
+        );
+    }
+}
+
+/// Checks whether users can avoid the rights on tables by calling the Spark server `name` directly.
+fn token(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    if by_node.values().any(|it| it.lacks_token) {
+        findings.add(
+            Check::Spark,
+            Severity::Note,
+            None,
+            format!("rights are on, but {name} asks for no token: whoever reaches its port can act as any user"),
+            "nothing, if a firewall lets only Libra reach the port; otherwise set spark.connect.authenticate.token \
+             (deploy/docs/rights.md)",
         );
     }
 }

@@ -8,7 +8,7 @@ import scala.runtime.BoxedUnit;
 
 /**
  * Puts into the program of a batch what lets it share tables with everybody else. Spark calls it for the first session,
- * because the setting {@code spark.sql.extensions} names it.
+ * because {@link BatchPlugin} adds it to {@code spark.sql.extensions}.
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   private static final String USER = "spark.libra.user";

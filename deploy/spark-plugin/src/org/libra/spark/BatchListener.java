@@ -21,10 +21,9 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Tells the {@link BatchDriver} about the Spark application of its program: id, web page, and what its tasks consume. Spark
- * creates the listener, because the setting {@code spark.extraListeners} names it.
+ * Tells the {@link BatchDriver} about the Spark application of its program: id, web page, and what its tasks consume.
  */
-public final class BatchListener extends SparkListener {
+final class BatchListener extends SparkListener {
   /** The environment variable with the folder of the batch. */
   static final String FOLDER = "SPARK_LIBRA_FOLDER";
 
@@ -39,7 +38,7 @@ public final class BatchListener extends SparkListener {
   private long writtenAt;
   private boolean isUiKnown;
 
-  public BatchListener(SparkConf conf) {
+  BatchListener(SparkConf conf) {
     coresPerTask = conf.getInt("spark.task.cpus", 1);
   }
 

@@ -13,8 +13,9 @@ import org.sparkproject.connect.grpc.Metadata;
  * @param principals the names under which the user gets rights: the user, each group, and everyone
  * @param isAdmin whether the user may do everything
  * @param isReader whether the user's token allows only to read tables
+ * @param runsAgain whether the statement may have run before, on a server that was lost
  */
-record Caller(String name, List<String> principals, boolean isAdmin, boolean isReader) {
+record Caller(String name, List<String> principals, boolean isAdmin, boolean isReader, boolean runsAgain) {
   /** Groups and role, as JSON. Libra sends it with each request, and passes no such header on from its clients. */
   private static final Metadata.Key<byte[]> HEADER =
       Metadata.Key.of("libra-caller-bin", Metadata.BINARY_BYTE_MARSHALLER);
@@ -23,15 +24,16 @@ record Caller(String name, List<String> principals, boolean isAdmin, boolean isR
   /** Threads inherit it from the one that starts them, as they do Spark's own name of the user. */
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
   /** Restores sessions. What it creates is checked again when it is used. */
-  static final Caller RESTORER = new Caller("", List.of(""), true, false);
+  static final Caller RESTORER = new Caller("", List.of(""), true, false, false);
   /** For requests that do not come from Libra. */
   static final Caller NOBODY = of("", JSON.createObjectNode());
 
-  /** @param json an object with the fields {@code groups}, {@code isAdmin} and {@code isReader} */
+  /** @param json an object with the fields {@code groups}, {@code isAdmin}, {@code isReader} and {@code runsAgain} */
   static Caller of(String name, JsonNode json) {
     List<String> principals = new ArrayList<>(List.of(name, "everyone"));
     json.path("groups").forEach(group -> principals.add("group " + group.asText()));
-    return new Caller(name, principals, json.path("isAdmin").asBoolean(), json.path("isReader").asBoolean());
+    boolean isAdmin = json.path("isAdmin").asBoolean();
+    return new Caller(name, principals, isAdmin, json.path("isReader").asBoolean(), json.path("runsAgain").asBoolean());
   }
 
   /** The caller of a request; {@code user} is null if Libra names none. */

@@ -199,6 +199,20 @@ final class CommandRights {
           "UnsetTableProperties",
           "UnsetViewProperties");
 
+  /** The commands that Apache Iceberg adds to ALTER TABLE. */
+  private static final Set<String> OWN_OF_ICEBERG =
+      Set.of(
+          "AddPartitionField",
+          "CreateOrReplaceBranch",
+          "CreateOrReplaceTag",
+          "DropBranch",
+          "DropIdentifierFields",
+          "DropPartitionField",
+          "DropTag",
+          "ReplacePartitionField",
+          "SetIdentifierFields",
+          "SetWriteDistributionAndOrdering");
+
   /** They write to a path. */
   private static final Set<String> PATH =
       Set.of("InsertIntoDataSourceDirCommand", "InsertIntoHiveDirCommand", "SaveIntoDataSourceCommand");
@@ -234,6 +248,6 @@ final class CommandRights {
         return entry.getKey();
       }
     }
-    return null;
+    return OWN_OF_ICEBERG.contains(command) ? Right.OWN : null;
   }
 }

@@ -2,6 +2,13 @@ package org.libra.spark;
 
 import org.apache.spark.QueryContext;
 import org.apache.spark.SparkException;
+import org.sparkproject.connect.google_protos.rpc.Code;
+import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
+import org.sparkproject.connect.google_protos.rpc.Status;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.StatusRuntimeException;
+import org.sparkproject.connect.grpc.protobuf.StatusProto;
+import org.sparkproject.connect.protobuf.Any;
 import scala.Option;
 import scala.collection.immutable.Map$;
 
@@ -27,6 +34,26 @@ final class Errors {
   /** To be thrown: Spark's code declares no exceptions, so the compiler must not see this one. */
   static RuntimeException of(String errorClass, String sqlState, String message) {
     return unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
+  }
+
+  /** Ends a call that Spark has not seen. The client gets the error as if Spark had thrown it. */
+  static void close(ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
+    ErrorInfo info =
+        ErrorInfo.newBuilder()
+            .setReason(SparkException.class.getName())
+            .setDomain("org.apache.spark")
+            .putMetadata("classes", "[\"" + SparkException.class.getName() + "\"]")
+            .putMetadata("errorClass", errorClass)
+            .putMetadata("sqlState", sqlState)
+            .build();
+    Status status =
+        Status.newBuilder()
+            .setCode(Code.INTERNAL_VALUE)
+            .setMessage("[" + errorClass + "] " + message)
+            .addDetails(Any.pack(info))
+            .build();
+    StatusRuntimeException error = StatusProto.toStatusRuntimeException(status);
+    call.close(error.getStatus(), error.getTrailers());
   }
 
   /** Throws any exception as it is. */

@@ -35,7 +35,7 @@ final class FailureLines {
     int frames = 0;
     for (String line : output.subList(begin, output.size())) {
       frames = JAVA_FRAME.matcher(line).matches() ? frames + 1 : 0;
-      if (frames <= MAX_FRAMES && !line.isBlank() && !LOG_LINE.matcher(line).matches()) {
+      if (frames <= MAX_FRAMES && !line.isBlank() && !isLog(line)) {
         lines.add(line.length() > MAX_LINE ? line.substring(0, MAX_LINE) : line);
       }
     }
@@ -44,5 +44,9 @@ final class FailureLines {
       lines.remove(1);
     }
     return lines;
+  }
+
+  private static boolean isLog(String line) {
+    return line.startsWith(ExecutorOutput.PREFIX) || LOG_LINE.matcher(line).matches();
   }
 }

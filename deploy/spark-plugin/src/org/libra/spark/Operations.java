@@ -133,9 +133,9 @@ final class Operations extends SparkListener {
     }
   }
 
-  /** Notes rights that the operation of this thread lacks. It may go on, because rights are only reported. */
-  static void noteMissing(List<Need> needs) {
-    of(Driver.operation()).noteMissing(needs);
+  /** Notes rights that an operation lacks. It may go on, because rights are only reported. */
+  static void noteMissing(String operation, List<Need> needs) {
+    of(operation).noteMissing(needs);
   }
 
   /**

@@ -4,7 +4,9 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Set;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
@@ -24,6 +26,7 @@ import org.apache.spark.sql.catalyst.expressions.PlanExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpec;
 import org.apache.spark.sql.catalyst.plans.logical.View;
@@ -33,6 +36,7 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
@@ -43,11 +47,13 @@ import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.sources.DataSourceRegister;
 import scala.Option;
 import scala.Product;
 import scala.Tuple2;
 import scala.collection.Iterable;
 import scala.collection.immutable.Map;
+import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Finds the rights that a plan needs, and the tables that it reads and writes. */
@@ -104,7 +110,14 @@ final class PlanNeeds {
 
   private static final Set<String> PATHS = Set.of("location", "path");
   /** The settings of a data source that say where its data is. */
-  private static final List<String> SOURCE_OPTIONS = List.of("path", "url");
+  private static final Pattern SOURCE_OPTIONS = Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
+  /** The properties of a table or schema that say where its files are. */
+  private static final Pattern PLACES = Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
+  /** Data sources whose data is in the table's folder, or at the place that {@link #SOURCE_OPTIONS} name. */
+  private static final Set<String> SOURCES_WITH_PLACE =
+      Set.of(
+          "avro", "binaryfile", "csv", "delta", "hive", "hudi", "iceberg", "jdbc", "json", "orc", "paimon", "parquet",
+          "text", "xml");
 
   private final SparkSession session;
   private final Grants grants;
@@ -131,6 +144,11 @@ final class PlanNeeds {
     return tables.stream().map(Securable::toString).collect(Collectors.toSet());
   }
 
+  /** Whether the plan contains code of a user. */
+  boolean runsCode() {
+    return needs.stream().anyMatch(need -> need.right() == Right.CODE);
+  }
+
   /** The rights that the plan needs and nobody has granted. */
   List<Need> missing() {
     return needs.stream().filter(need -> !grants.allow(need) && !ownsSchema(need)).toList();
@@ -151,14 +169,9 @@ final class PlanNeeds {
 
   /** Adds what it takes to grant rights on this. */
   void addOwnership(Securable object, Caller caller) {
-    Demand owns = new Demand(Right.OWN, false);
     if (object.kind() == Securable.Kind.TABLE) {
-      List<String> name = object.name();
-      String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
-      CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
-      named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), owns, caller);
-    }
-    if (needs.isEmpty()) {
+      named(object, new Demand(Right.OWN, false), caller);
+    } else {
       need(Right.OWN, object, caller);
     }
   }
@@ -308,9 +321,29 @@ final class PlanNeeds {
     } else if (command instanceof CreateTempViewUsing view) {
       options(view.options(), caller);
     } else if (command instanceof SaveIntoDataSourceCommand save) {
+      Object source = save.dataSource();
+      provider(source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(), caller);
       options(save.options(), caller);
+    } else if (command instanceof RenameTable rename) {
+      addNewSchema(rename, caller);
     } else if (command instanceof WriteToStream stream) {
       addStream(stream, caller);
+    }
+  }
+
+  /** Some catalogs can move a table into another schema. */
+  private void addNewSchema(RenameTable rename, Caller caller) {
+    List<String> name = CollectionConverters.asJava(rename.newName());
+    if (rename.child() instanceof ResolvedTable table && name.size() > 1) {
+      Securable old = Securable.table(table.catalog(), table.identifier(), null).parent();
+      List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
+      if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(table.catalog().name())) {
+        schema.add(0, table.catalog().name());
+      }
+      Securable next = Securable.named(Securable.Kind.SCHEMA, schema, null);
+      if (!next.equals(old)) {
+        need(Right.CREATE, next, caller);
+      }
     }
   }
 
@@ -368,18 +401,30 @@ final class PlanNeeds {
     } else if (value instanceof TableIdentifier table) {
       identifier(table, name.equals("sourceTable") ? new Demand(Right.SELECT, false) : demand, name, caller);
     } else if (value instanceof CatalogTable table) {
-      storage(table.storage(), table.identifier(), caller);
-      identifier(table.identifier(), demand, name, caller);
+      definition(table, demand, caller);
     } else if (value instanceof FunctionIdentifier function) {
       // Functions have no owners and no grants of their own.
-      Right right = demand.creates() ? Right.CREATE : demand.right();
+      boolean replaces = demand.right() != null && catalog().isPersistentFunction(function);
+      Right right = demand.creates() && !replaces ? Right.CREATE : demand.right();
       String schema = function.database().getOrElse(() -> catalog().getCurrentDatabase());
       schema(schema, new Demand(right, false), caller);
     } else if (value instanceof CatalogStorageFormat storage) {
-      storage(storage, null, caller);
+      storage(storage, CatalogStorageFormat.empty(), caller);
     } else if (value instanceof TableSpec table) {
       element("location", table.location(), demand, caller);
+      element("provider", table.provider(), demand, caller);
+      element("properties", table.properties(), demand, caller);
       options(table.options(), caller);
+    } else if (value instanceof String provider && name.equals("provider") && demand.creates()) {
+      provider(provider, caller);
+    } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
+      options(properties, caller);
+    } else if (value instanceof Map<?, ?> properties && (name.equals("properties") || name.equals("props"))) {
+      places(properties, PLACES, caller);
+    } else if (value instanceof Seq<?> parts && name.equals("table") && parts.nonEmpty() && parts.head() instanceof String) {
+      // The commands of Iceberg have only the name of their table.
+      List<String> table = CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
+      named(new ObjectNames(session).table(table), demand, caller);
     } else if (value instanceof Tuple2<?, ?> pair && name.equals("partitionSpecsAndLocs")) {
       element("location", pair._2(), demand, caller);
     } else if (value instanceof Tuple2<?, ?> pair && name.equals("catalogAndIdent")) {
@@ -412,6 +457,24 @@ final class PlanNeeds {
       target(alias.child(), demand, caller);
     } else if (!(target instanceof ResolvedTempView)) {
       add(target, caller);
+      if (demand.right() == Right.MODIFY) {
+        // Whoever changes the rows of a view changes those of its tables.
+        CollectionConverters.asJava(target.children()).forEach(child -> target(child, demand, caller));
+      }
+    }
+  }
+
+  /** A table or view that need not exist, by its full name. */
+  private void named(Securable table, Demand demand, Caller caller) {
+    List<String> name = table.name();
+    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
+    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    if (catalog instanceof TableCatalog) {
+      named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
+    }
+    if (writes.stream().noneMatch(it -> it.name().equals(name))) {
+      // It was not found. But the catalog may tell upper from lower case.
+      need(demand.right(), table, caller);
     }
   }
 
@@ -423,28 +486,37 @@ final class PlanNeeds {
       return;
     }
     Table table = null;
+    boolean exists = demand.right() != null;
     try {
-      table = demand.right() == null ? null : ((TableCatalog) catalog).loadTable(identifier);
-    } catch (Exception notThere) {
-      // Spark's own error says it.
+      table = exists ? ((TableCatalog) catalog).loadTable(identifier) : null;
+    } catch (Exception error) {
+      exists = mayExist(error) || (catalog instanceof ViewCatalog views && views.viewExists(identifier));
     }
-    named(Securable.table(catalog, identifier, owner(table)), table != null, demand, caller);
+    named(Securable.table(catalog, identifier, owner(table)), exists, demand, caller);
   }
 
   private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
     SessionCatalog catalog = catalog();
+    // A command that creates a table ignores temporary views of the same name.
+    boolean isTemporary = !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
     // The new name of a table stays in its schema.
-    if (field.equals("newName") || (named.database().isEmpty() && catalog.isTempView(named))) {
+    if (field.equals("newName") || isTemporary) {
       return;
     }
     TableIdentifier table = catalog.qualifyIdentifier(named);
-    CatalogTable known = null;
+    String owner = null;
+    boolean exists = demand.right() != null;
     try {
-      known = demand.right() == null ? null : catalog.getTableMetadata(table);
-    } catch (Exception notThere) {
-      // Spark's own error says it.
+      owner = exists ? catalog.getTableMetadata(table).owner() : null;
+    } catch (Exception error) {
+      exists = mayExist(error);
     }
-    named(named(table, known == null ? null : known.owner()), known != null, demand, caller);
+    named(named(table, owner), exists, demand, caller);
+  }
+
+  /** Whether a table may exist although the catalog has answered with this error. Its owner is not known then. */
+  private static boolean mayExist(Exception error) {
+    return !error.getClass().getSimpleName().matches("NoSuch(Table|Namespace|Database)Exception");
   }
 
   private void named(Securable object, boolean exists, Demand demand, Caller caller) {
@@ -456,11 +528,37 @@ final class PlanNeeds {
     }
   }
 
-  /** The place that a user has chosen for the files of a table. Those of a table that exists are the table's own. */
-  private void storage(CatalogStorageFormat storage, TableIdentifier table, Caller caller) {
-    if (table == null || !catalog().tableExists(table)) {
+  /** A table as a command describes it. What differs from the table that exists is the user's choice. */
+  private void definition(CatalogTable table, Demand demand, Caller caller) {
+    TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
+    CatalogTable known;
+    try {
+      known = catalog().getTableMetadata(name);
+    } catch (Exception notThere) {
+      known = null;
+    }
+    storage(table.storage(), known == null ? CatalogStorageFormat.empty() : known.storage(), caller);
+    if (known == null || !known.provider().equals(table.provider())) {
+      element("provider", table.provider(), demand, caller);
+    }
+    identifier(name, demand, "", caller);
+  }
+
+  /** The places in {@code storage} that {@code known} does not have. */
+  private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
+    if (!storage.locationUri().equals(known.locationUri())) {
       element("location", storage.locationUri().map(Object::toString), Demand.NONE, caller);
+    }
+    if (!storage.properties().equals(known.properties())) {
       options(storage.properties(), caller);
+    }
+  }
+
+  /** A data source such as Kafka names its data in options of its own. So the right is one for the whole source. */
+  private void provider(String name, Caller caller) {
+    String source = name.toLowerCase(Locale.ROOT);
+    if (!SOURCES_WITH_PLACE.contains(source)) {
+      path("source:" + source, caller);
     }
   }
 
@@ -502,7 +600,7 @@ final class PlanNeeds {
     }
   }
 
-  private void paths(scala.collection.immutable.Seq<Path> paths, Caller caller) {
+  private void paths(Seq<Path> paths, Caller caller) {
     CollectionConverters.asJava(paths).forEach(path -> path(path.toString(), caller));
   }
 
@@ -511,10 +609,14 @@ final class PlanNeeds {
   }
 
   private void options(Map<?, ?> options, Caller caller) {
-    CollectionConverters.asJava(options)
+    places(options, SOURCE_OPTIONS, caller);
+  }
+
+  private void places(Map<?, ?> settings, Pattern keys, Caller caller) {
+    CollectionConverters.asJava(settings)
         .forEach(
             (key, value) -> {
-              if (SOURCE_OPTIONS.contains(key.toString().toLowerCase(java.util.Locale.ROOT))) {
+              if (keys.matcher(key.toString()).matches()) {
                 path(value.toString(), caller);
               }
             });

@@ -5,7 +5,6 @@ import java.util.UUID;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
-import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
@@ -118,14 +117,11 @@ public final class PoolInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        if (message instanceof AddArtifactsRequest upload) {
-          String denied = RightsCheck.deniedUpload(upload, caller);
-          if (denied != null) {
-            isRefused = true;
-            call.close(Status.PERMISSION_DENIED.withDescription(denied), new Metadata());
-            return;
-          }
-        } else if (message instanceof ExecutePlanRequest) {
+        if (RightsCheck.refuses(call, message, caller)) {
+          isRefused = true;
+          return;
+        }
+        if (message instanceof ExecutePlanRequest) {
           operation = ((ExecutePlanRequest) message).getOperationId();
         } else if (cancelJobs && message instanceof InterruptRequest) {
           InterruptRequest request = (InterruptRequest) message;

@@ -5,17 +5,21 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.apache.spark.sql.internal.SQLConf;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.protobuf.Message;
 
 /**
  * Refuses plans for which their user lacks a right, and notes the tables that each operation uses.
@@ -29,6 +33,11 @@ final class RightsCheck extends Rule<LogicalPlan> {
   private static final String SQL_STATE = "42501";
   /** A session that sets such a key gives names of tables another meaning. */
   private static final String CATALOGS = "spark.sql.catalog.";
+  /** With this setting, a session says that its functions can run twice without harm. */
+  private static final String REPEAT_CODE = "spark.libra.repeatQueriesWithCode";
+  private static final String NOT_REPEATED =
+      "The Spark server was lost while the query ran. The query contains code that may have had effects, so it does not"
+          + " run again by itself. To allow that, set " + REPEAT_CODE + " to true in the session.";
   private static final String SPARK_SQL = "org.apache.spark.sql.";
 
   private final SparkSession session;
@@ -50,13 +59,16 @@ final class RightsCheck extends Rule<LogicalPlan> {
     needs.add(plan, Caller.current());
     Operations.noteTables(needs.reads(), needs.writes());
     refuse(needs, grants);
+    if (Caller.current().runsAgain() && needs.runsCode() && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
+      throw Errors.of("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
+    }
     return plan;
   }
 
   static void afterAnalysis(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.present();
-    if (plan instanceof SetCommand set && set.kv().isDefined()) {
-      protect(set.kv().get()._1());
+    if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
+      checkSetting(set.kv().get()._1(), grants, Caller.current());
     }
     if (grants.concern(Caller.current())) {
       PlanNeeds needs = new PlanNeeds(session, grants);
@@ -79,32 +91,48 @@ final class RightsCheck extends Rule<LogicalPlan> {
   /** Refuses the statement, or only notes what is missing. */
   static void refuse(List<Need> missing, Grants grants, Caller caller) {
     if (!grants.bind(caller)) {
-      Operations.noteMissing(missing);
+      Operations.noteMissing(Driver.operation(), missing);
       return;
     }
     throw denied(missing, caller);
   }
 
-  /** Lets Spark itself refuse a setting that gives names of tables another meaning, as it refuses static settings. */
-  static void protect(String key) {
-    if (key.startsWith(CATALOGS) && Grants.present().bind(Caller.current())) {
-      SQLConf.registerStaticConfigKey(key);
+  /** Libra itself checks settings that do not come as SQL. */
+  private static void checkSetting(String key, Grants grants, Caller caller) {
+    if (key.startsWith(CATALOGS) && grants.bind(caller) && !caller.isAdmin()) {
+      String message = caller.name() + " may not set " + key + ". An administrator can set it for the Spark server.";
+      throw Errors.of(ERROR_CLASS, SQL_STATE, message);
     }
   }
 
-  /** Why this caller may not upload this; null if it is allowed. */
-  static String deniedUpload(AddArtifactsRequest upload, Caller caller) {
+  /** Checks what a request makes Spark do outside of plans. Returns whether this has ended the call. */
+  static boolean refuses(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.present();
-    if (!grants.bind(caller)) {
-      return null;
+    if (!grants.concern(caller) || (caller.isAdmin() && !caller.isReader())) {
+      return false;
     }
-    Stream<String> names = upload.getBatch().getArtifactsList().stream().map(artifact -> artifact.getName());
-    List<Need> missing =
-        Stream.concat(Stream.of(upload.getBeginChunk().getName()), names)
-            .flatMap(name -> needOfUpload(Path.of(name).normalize(), caller).stream())
-            .filter(need -> !grants.allow(need))
-            .toList();
-    return missing.isEmpty() ? null : "[" + ERROR_CLASS + "] " + message(missing, caller);
+    List<Need> missing = needs(request, caller).stream().filter(need -> !grants.allow(need)).toList();
+    if (missing.isEmpty()) {
+      return false;
+    }
+    if (grants.bind(caller)) {
+      Errors.close(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+    } else {
+      // The request need not belong to an operation.
+      Operations.noteMissing(UUID.randomUUID().toString(), missing);
+    }
+    return grants.bind(caller);
+  }
+
+  private static List<Need> needs(Object request, Caller caller) {
+    if (request instanceof AddArtifactsRequest upload) {
+      Stream<String> names = upload.getBatch().getArtifactsList().stream().map(artifact -> artifact.getName());
+      return Stream.concat(Stream.of(upload.getBeginChunk().getName()), names)
+          .flatMap(name -> needOfUpload(Path.of(name).normalize(), caller).stream())
+          .toList();
+    }
+    boolean hasPlan = request instanceof ExecutePlanRequest || request instanceof AnalyzePlanRequest;
+    return hasPlan ? ClientPlans.needs((Message) request, caller) : List.of();
   }
 
   /** @param name begins with a folder that says what Spark does with the upload */

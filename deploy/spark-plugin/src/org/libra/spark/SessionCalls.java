@@ -2,25 +2,34 @@ package org.libra.spark;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.google.common.cache.CacheBuilder;
 import java.io.IOException;
 import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
-import java.util.Base64;
+import java.time.Duration;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.CreateDataFrameViewCommand;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SqlCommand;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.analysis.GlobalTempView$;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.execution.command.AddArchivesCommand;
+import org.apache.spark.sql.execution.command.AddFilesCommand;
+import org.apache.spark.sql.execution.command.AddJarsCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import scala.Option;
 
 /**
@@ -28,9 +37,13 @@ import scala.Option;
  * functions with code of the client. They are repeated as they came.
  */
 final class SessionCalls {
-  /** The kind of what a session loses with its server. */
-  static final String LOST = "lost";
   private static final ObjectMapper JSON = new ObjectMapper();
+  private static final int MAX_NOTED = 1_000;
+  /** A call can wait this long for its end while other statements of the session end. */
+  private static final Duration NOTED_FOR = Duration.ofMinutes(10);
+  /** Only SQL with these words is parsed. */
+  private static final Pattern WORTH_PARSING =
+      Pattern.compile("\\b(?:TEMP(?:ORARY)?\\s+VIEW|ADD\\s+(?:JAR|FILE|ARCHIVE)S?)\\b", Pattern.CASE_INSENSITIVE);
 
   /**
    * A call.
@@ -41,8 +54,11 @@ final class SessionCalls {
   record Call(String value, String text) {}
 
   private final SessionHolder holder;
-  /** By kind and name. */
-  private final Map<String, Call> noted = new ConcurrentHashMap<>();
+  /** By kind and name. A call that fails creates nothing, so nobody takes it. */
+  private final Map<String, Call> noted =
+      CacheBuilder.newBuilder().maximumSize(MAX_NOTED).expireAfterWrite(NOTED_FOR).<String, Call>build().asMap();
+  /** The global temporary views that the session has tried to create. */
+  private final Set<String> globalViews = ConcurrentHashMap.newKeySet();
   /** What cannot be kept, with the reason. */
   private final Map<String, String> lost = new ConcurrentHashMap<>();
 
@@ -75,7 +91,14 @@ final class SessionCalls {
   }
 
   @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
-  void note(Plan plan) {
+  void note(Plan sent) {
+    Plan plan;
+    try {
+      plan = ClientPlans.unpacked(sent);
+    } catch (IOException unreadable) {
+      // If it creates an object, that object is named as lost.
+      return;
+    }
     if (plan.hasRoot() && plan.getRoot().hasSql()) {
       noteSql(plan.getRoot().getSql().getQuery());
       return;
@@ -85,7 +108,7 @@ final class SessionCalls {
       case CREATE_DATAFRAME_VIEW -> {
         CreateDataFrameViewCommand view = command.getCreateDataframeView();
         if (view.getIsGlobal()) {
-          lost.put("global temporary view " + view.getName(), "it belongs to the server");
+          globalViews.add(view.getName());
         } else {
           note("view", view.getName(), of(command));
         }
@@ -107,16 +130,21 @@ final class SessionCalls {
     }
   }
 
-  /** Of all SQL, only views of files have to be repeated. */
+  /** Of all SQL, only views of files have to be repeated. Global views and added files cannot be kept. */
   private void noteSql(String sql) {
-    String upper = sql.toUpperCase(Locale.ROOT);
-    if (!upper.contains("VIEW") || !upper.contains("USING")) {
+    if (!WORTH_PARSING.matcher(sql).find()) {
       return;
     }
     try {
       LogicalPlan plan = holder.session().sessionState().sqlParser().parsePlan(sql);
       if (plan instanceof CreateTempViewUsing view && !view.global()) {
         note("view", view.tableIdent().table(), of(sql));
+      } else if (plan instanceof CreateTempViewUsing view) {
+        globalViews.add(view.tableIdent().table());
+      } else if (plan instanceof CreateViewCommand view && view.viewType() == GlobalTempView$.MODULE$) {
+        globalViews.add(view.name().table());
+      } else if (plan instanceof AddJarsCommand || plan instanceof AddFilesCommand || plan instanceof AddArchivesCommand) {
+        lost.put("files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
       }
     } catch (Exception unreadable) {
       // The client gets Spark's own error.
@@ -132,11 +160,15 @@ final class SessionCalls {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
-  /** Adds to the log what cannot be kept. Calls that have created nothing are forgotten. */
-  void addRest(SessionLog log) {
-    noted.clear();
-    lost.forEach((what, why) -> log.add(LOST, what, SessionObjects.json(why), null));
-    lost.clear();
+  /** Adds to the log what cannot be kept. */
+  void addLosses(SessionLog log) {
+    for (String what : Set.copyOf(lost.keySet())) {
+      log.setLoss(what, lost.remove(what));
+    }
+    for (String name : globalViews) {
+      boolean exists = holder.session().sessionState().catalog().getRawGlobalTempView(name).isDefined();
+      log.setLoss("global temporary view " + name, exists ? "it belongs to the server" : null);
+    }
   }
 
   /** Makes a call again. */
@@ -154,18 +186,26 @@ final class SessionCalls {
       Dataset<Row> rows = Dataset$.MODULE$.ofRows(session, planner.transformRelation(view.getInput()));
       rows.createOrReplaceTempView(view.getName());
     } else if (command.hasRegisterFunction()) {
-      Object function = command.getRegisterFunction();
       String kind =
           switch (command.getRegisterFunction().getFunctionCase()) {
             case PYTHON_UDF -> "PythonUDF";
             case JAVA_UDF -> "JavaUDF";
             default -> "ScalaUDF";
           };
-      Method register = SparkConnectPlanner.class.getDeclaredMethod("handleRegister" + kind, function.getClass());
-      register.setAccessible(true);
-      register.invoke(planner, function);
+      call(planner, "handleRegister" + kind, command.getRegisterFunction());
+    } else if (command.hasRegisterTableFunction()) {
+      Object function = call(planner, "createPythonUserDefinedTableFunction", command.getRegisterTableFunction());
+      String name = command.getRegisterTableFunction().getFunctionName();
+      session.udtf().registerPython(name, (UserDefinedPythonTableFunction) function);
     } else {
       throw new IllegalArgumentException("unknown call: " + command.getCommandTypeCase());
     }
+  }
+
+  /** Calls a private method of the planner. The public ones need an operation of a client. */
+  private static Object call(SparkConnectPlanner planner, String name, Object argument) throws Exception {
+    Method method = SparkConnectPlanner.class.getDeclaredMethod(name, argument.getClass());
+    method.setAccessible(true);
+    return method.invoke(planner, argument);
   }
 }

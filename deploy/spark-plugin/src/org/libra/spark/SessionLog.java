@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Stream;
 
 /**
  * What has changed a session since it was opened, in order. Applied to a new session, it gives an equal one.
@@ -17,6 +18,8 @@ import java.util.Set;
  * created: its entry is the call that created it, and Spark resolves names in that call at once.
  */
 final class SessionLog {
+  /** The kind of an entry that names what a session loses with its server. */
+  static final String LOST = "lost";
   /** The objects that each later call can depend on, although it does not name them. */
   private static final Set<String> AMBIENT = Set.of("setting", "schema");
 
@@ -63,6 +66,15 @@ final class SessionLog {
     removeUnused();
   }
 
+  /** Notes why something cannot be restored; null if it can, or no longer exists. */
+  void setLoss(String what, String why) {
+    String value = why == null ? "" : SessionObjects.json(why);
+    Stream<Entry> known = entries.stream().filter(entry -> entry.kind.equals(LOST) && entry.name.equals(what));
+    if (!known.reduce((first, next) -> next).map(Entry::value).orElse("").equals(value)) {
+      add(LOST, what, value, null);
+    }
+  }
+
   private void removeUnused() {
     Set<Entry> used = new HashSet<>();
     Map<String, Entry> next = new HashMap<>();
@@ -70,7 +82,8 @@ final class SessionLog {
     for (int i = entries.size() - 1; i >= 0; i--) {
       Entry entry = entries.get(i);
       Entry later = next.get(entry.object());
-      if (later == null || calls.stream().anyMatch(call -> call.number < later.number && depends(call, entry))) {
+      boolean canBeNeeded = !entry.kind.equals(LOST);
+      if (later == null || (canBeNeeded && calls.stream().anyMatch(call -> call.number < later.number && depends(call, entry)))) {
         used.add(entry);
         next.put(entry.object(), entry);
         if (entry.call != null) {

@@ -77,7 +77,12 @@ final class SessionState {
     List<SessionLog.Entry> entries = new ArrayList<>();
     for (JsonNode json : request.path("entries")) {
       try {
-        entries.add(entry(json));
+        SessionLog.Entry entry = entry(json);
+        if (entry.kind().equals(SessionLog.LOST)) {
+          failed.addObject().put("what", entry.name()).put("why", JSON.readTree(entry.value()).asText());
+        } else {
+          entries.add(entry);
+        }
       } catch (IOException | GeneralSecurityException error) {
         fail(json.path("kind").asText() + " " + json.path("name").asText(), error, failed);
       }
@@ -97,6 +102,9 @@ final class SessionState {
       }
     }
     log = new SessionLog(request.path("last").asLong(), entries);
+    if (request.path("isClone").asBoolean()) {
+      uploads.share(log);
+    }
     known = objects.all();
     return failed;
   }
@@ -127,7 +135,7 @@ final class SessionState {
     Map<List<String>, Found> before = known;
     before.keySet().stream()
         .filter(object -> !present.containsKey(object))
-        .forEach(object -> log.add(object.get(0), object.get(1), "", null));
+        .forEach(object -> remove(object.get(0), object.get(1), null));
     present.forEach(
         (object, found) -> {
           Found earlier = before.get(object);
@@ -135,7 +143,7 @@ final class SessionState {
             describe(object.get(0), object.get(1), found);
           }
         });
-    calls.addRest(log);
+    calls.addLosses(log);
     known = present;
     ObjectNode answer = JSON.createObjectNode().put("last", log.last());
     ArrayNode kept = answer.putArray("kept");
@@ -152,16 +160,20 @@ final class SessionState {
 
   private void describe(String kind, String name, Found found) {
     String definition = found.definition().get();
-    if (definition != null) {
-      log.add(kind, name, definition, null);
+    SessionCalls.Call call = calls.take(kind, name);
+    if (definition == null && call == null) {
+      // An earlier object of this name must not come back.
+      remove(kind, name, "only Spark has its definition");
       return;
     }
-    SessionCalls.Call call = calls.take(kind, name);
-    if (call == null) {
-      log.add(SessionCalls.LOST, kind + " " + name, SessionObjects.json("only Spark has its definition"), null);
-    } else {
-      log.add(kind, name, call.value(), call.text());
-    }
+    log.setLoss(kind + " " + name, null);
+    log.add(kind, name, definition == null ? call.value() : definition, definition == null ? call.text() : null);
+  }
+
+  /** @param loss why the object that the session has now cannot be restored; null if it has none */
+  private void remove(String kind, String name, String loss) {
+    log.add(kind, name, "", null);
+    log.setLoss(kind + " " + name, loss);
   }
 
   private ObjectNode json(SessionLog.Entry entry) {
@@ -173,7 +185,7 @@ final class SessionState {
     } catch (IOException | GeneralSecurityException error) {
       LOG.warn("cannot encrypt {}", entry.object(), error);
       String reason = SessionObjects.json("it may contain a secret, and the key for it cannot be stored: " + error.getMessage());
-      return json.put("kind", SessionCalls.LOST).put("name", entry.object()).put("value", reason).put("call", false);
+      return json.put("kind", SessionLog.LOST).put("name", entry.object()).put("value", reason).put("call", false);
     }
   }
 

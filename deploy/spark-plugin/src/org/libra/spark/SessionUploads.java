@@ -11,7 +11,9 @@ import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
 import java.security.GeneralSecurityException;
 import java.security.SecureRandom;
+import java.util.ArrayList;
 import java.util.Base64;
+import java.util.List;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
@@ -46,6 +48,11 @@ final class SessionUploads {
   /** How the names of rows begin. */
   private static final String ROWS = "cache/";
   private static final int KEY_BYTES = 32;
+  /** An empty file with this suffix says that several sessions need the upload. */
+  private static final String SHARED = ".shared";
+  /** Settings with the maximum size of the uploads that are kept: of one session, and of all. */
+  private static final String SESSION_LIMIT = "spark.libra.uploads.maxPerSession";
+  private static final String TOTAL_LIMIT = "spark.libra.uploads.maxTotal";
 
   private final SessionHolder holder;
   private final SharedFolder folder;
@@ -69,12 +76,42 @@ final class SessionUploads {
     for (String name : Set.copyOf(noted)) {
       noted.remove(name);
       try (InputStream data = open(name)) {
+        checkRoom(log, data.available());
         log.add(KIND, name, save(data), null);
       } catch (IOException | GeneralSecurityException | RuntimeException error) {
         LOG.warn("cannot keep {}", name, error);
-        log.add(SessionCalls.LOST, KIND + " " + name, SessionObjects.json(String.valueOf(error.getMessage())), null);
+        log.setLoss(KIND + " " + name, String.valueOf(error.getMessage()));
       }
     }
+  }
+
+  private void checkRoom(SessionLog log, long bytes) throws IOException {
+    long ofSession = bytes;
+    for (JsonNode upload : uploads(log)) {
+      ofSession += upload.path("bytes").asLong();
+    }
+    checkLimit(ofSession, SESSION_LIMIT, "1g");
+    Path all = folder.path(FOLDER);
+    long ofAll = folder.files(all).exists(all) ? folder.files(all).getContentSummary(all).getLength() : 0;
+    checkLimit(ofAll + bytes, TOTAL_LIMIT, "100g");
+  }
+
+  /** The limits are settings of the server, so no session can change them. */
+  private static void checkLimit(long bytes, String key, String byDefault) throws IOException {
+    long limit = SparkEnv.get().conf().getSizeAsBytes(key, byDefault);
+    if (bytes > limit) {
+      throw new IOException("the uploads would have " + bytes + " bytes, and " + key + " allows " + limit);
+    }
+  }
+
+  private static List<JsonNode> uploads(SessionLog log) throws IOException {
+    List<JsonNode> uploads = new ArrayList<>();
+    for (SessionLog.Entry entry : log.entries()) {
+      if (entry.kind().equals(KIND)) {
+        uploads.add(JSON.readTree(entry.value()));
+      }
+    }
+    return uploads;
   }
 
   /** The data of an upload, as Spark keeps it. */
@@ -100,10 +137,10 @@ final class SessionUploads {
     byte[] key = new byte[KEY_BYTES];
     new SecureRandom().nextBytes(key);
     Path file = new Path(folder.path(FOLDER), UUID.randomUUID().toString());
-    try (OutputStream out = new CipherOutputStream(folder.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
-      data.transferTo(out);
-    }
     ObjectNode json = JSON.createObjectNode();
+    try (OutputStream out = new CipherOutputStream(folder.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
+      json.put("bytes", data.transferTo(out));
+    }
     json.put("file", file.toString());
     json.put("key", Base64.getEncoder().encodeToString(key));
     return json.toString();
@@ -131,17 +168,33 @@ final class SessionUploads {
     Files.deleteIfExists(copy);
   }
 
+  /** Marks the files of a clone, because the session that it was cloned from has the same ones. Neither deletes them. */
+  void share(SessionLog log) {
+    forEachFile(log, file -> folder.files(file).create(file.suffix(SHARED)).close());
+  }
+
   /** Deletes the files of a session that has ended. */
   void delete(SessionLog log) {
-    for (SessionLog.Entry entry : log.entries()) {
-      if (entry.kind().equals(KIND)) {
-        try {
-          Path file = new Path(JSON.readTree(entry.value()).path("file").asText());
-          folder.files(file).delete(file, false);
-        } catch (IOException error) {
-          LOG.warn("cannot delete {}", entry.name(), error);
-        }
+    forEachFile(
+        log,
+        file -> {
+          if (!folder.files(file).exists(file.suffix(SHARED))) {
+            folder.files(file).delete(file, false);
+          }
+        });
+  }
+
+  private interface FileAction {
+    void apply(Path file) throws IOException;
+  }
+
+  private static void forEachFile(SessionLog log, FileAction action) {
+    try {
+      for (JsonNode upload : uploads(log)) {
+        action.apply(new Path(upload.path("file").asText()));
       }
+    } catch (IOException error) {
+      LOG.warn("cannot reach the uploads of a session", error);
     }
   }
 

@@ -9,6 +9,7 @@ import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
+import org.apache.spark.sql.catalyst.plans.logical.ShowViews;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
@@ -41,6 +42,9 @@ final class VisibleTables extends Rule<LogicalPlan> {
     }
     if (plan instanceof ShowTablesExtended tables && tables.namespace() instanceof ResolvedNamespace schema) {
       return tables.copy(filtered(schema), tables.pattern(), tables.output());
+    }
+    if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
+      return views.copy(filtered(schema), views.pattern(), views.output());
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);

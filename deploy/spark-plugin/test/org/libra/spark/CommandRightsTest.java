@@ -20,7 +20,7 @@ class CommandRightsTest {
     List<String> unknown = new ArrayList<>();
     int known = 0;
     for (String path : System.getProperty("java.class.path").split(File.pathSeparator)) {
-      if (!new File(path).getName().matches("spark-(catalyst|sql|hive)_.*\\.jar")) {
+      if (!new File(path).getName().matches("spark-.*\\.jar")) {
         continue;
       }
       try (JarFile jar = new JarFile(path)) {

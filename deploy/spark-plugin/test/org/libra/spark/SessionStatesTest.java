@@ -12,6 +12,8 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.UUID;
 import java.util.stream.Collectors;
+import org.apache.spark.SparkEnv;
+import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.Relation;
@@ -194,5 +196,44 @@ class SessionStatesTest {
     JsonNode entry = changes(one, 0).path("entries").get(0);
     assertEquals("lost", entry.path("kind").asText());
     assertTrue(entry.path("name").asText().equals("view unseen"), entry.toString());
+    session.sql("DROP VIEW unseen");
+    assertEquals("[]", changes(one, 0).path("entries").toString());
+  }
+
+  @Test
+  void aViewThatCannotBeKeptDoesNotComeBackInItsOldForm() throws Exception {
+    SparkSession session = open(one, JSON.createObjectNode());
+    session.sql("CREATE TEMPORARY VIEW v AS SELECT 1");
+    changes(one, 0);
+    session.range(3).createOrReplaceTempView("v");
+    JsonNode entries = changes(one, 0).path("entries");
+    assertEquals(List.of("lost"), entries.findValuesAsText("kind"));
+  }
+
+  @Test
+  void uploadsBeyondTheLimitAreNamed(@TempDir Path folder) throws Exception {
+    open(one, JSON.createObjectNode());
+    SparkEnv.get().conf().set("spark.libra.uploads.maxPerSession", "15");
+    try {
+      upload(folder, "files/first");
+      upload(folder, "files/second");
+    } finally {
+      SparkEnv.get().conf().remove("spark.libra.uploads.maxPerSession");
+    }
+    assertEquals(List.of("upload", "lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
+  }
+
+  /** Uploads ten bytes. */
+  private void upload(Path folder, String name) throws Exception {
+    AddArtifactsRequest.Builder request = AddArtifactsRequest.newBuilder().setSessionId(one);
+    request.getUserContextBuilder().setUserId("ann");
+    request.getBeginChunkBuilder().setName(name);
+    SessionStates.note(request.build());
+    Path file = Files.writeString(folder.resolve("data"), "0123456789");
+    SparkConnectService$.MODULE$
+        .sessionManager()
+        .getOrCreateIsolatedSession(new SessionKey("ann", one), Option.empty())
+        .addArtifact(Path.of(name), file, Option.empty());
+    changes(one, 0);
   }
 }

@@ -82,6 +82,26 @@ pub(super) const ROWS: &[Row] = &[
         )],
     ),
     (
+        "a server has another catalog than the configuration",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.metastore = "thrift://hive:9083".to_owned();
+                diagnosis.endpoints[0].metastore = Some(String::new());
+            })
+        },
+        &[(
+            Spark,
+            Warning,
+            None,
+            "spark.catalog uses thrift://hive:9083",
+        )],
+    ),
+    (
+        "rights are on, and Spark asks for no token",
+        |facts| endpoint(facts).lacks_token = true,
+        &[(Spark, Note, None, "sc://spark:15002 asks for no token")],
+    ),
+    (
         "the plugin is missing",
         |facts| endpoint(facts).set_pool_interceptor(PluginState::Missing),
         &[(

@@ -1,0 +1,173 @@
+"""Measures what `SELECT 1` costs more than with an older build: time until the answer, and processor time.
+
+    python3 tests/checks/cost.py OLDER_CHECKOUT [--calls 10000]
+
+Both checkouts need `target/release/libra`, and SPARK_HOME names Spark. Each build gets a Spark server with its own
+plug-in, and the calls go to them in turns. The exit code is 1 if a limit is missed.
+
+Two JVMs differ by more than the plug-in needs. So the plug-in's time comes from Java Flight Recorder: it is the plug-in's
+share of the samples, times the processor time of the JVM without its compiler and garbage collector.
+"""
+
+import argparse
+import contextlib
+import http.client
+import json
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+MAX_SLOWER_MS = 2.0
+MAX_MORE_PROCESSOR_MS = 0.3
+WARM_UP_CALLS = 2_000
+START_WITHIN_S = 180
+PLUGIN = "org.libra.spark."
+# The plug-in passes each request and each call of the parser on to Spark. What happens there is Spark's own work.
+PASSES_ON = ("org.sparkproject.connect.grpc.", "java.lang.reflect.Method.invoke")
+THREADS_OF_THE_JVM = ("C1 Compiler", "C2 Compiler", "GC Thread", "G1 ", "VM ", "JFR ")
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def ticks_ms(stat):
+    """The processor time in a file `stat` of /proc."""
+    fields = stat.read_text().rsplit(") ", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) * 1000 / os.sysconf("SC_CLK_TCK")
+
+
+class Build:
+    """A coordinator and its Spark server."""
+
+    def __init__(self, checkout, folder, processes):
+        self.folder, self.times_ms = folder, []
+        folder.mkdir()
+        jar, spark_port, port = folder / "plug-in.jar", free_port(), free_port()
+        subprocess.run([checkout / "deploy/spark-plugin/build.sh", jar], check=True)
+        settings = {
+            "spark.driver.extraClassPath": jar,
+            "spark.driver.extraJavaOptions": "-XX:FlightRecorderOptions:stackdepth=512 -XX:-UseDynamicNumberOfCompilerThreads",
+            "spark.connect.grpc.interceptor.classes": PLUGIN + "PoolInterceptor",
+            "spark.connect.grpc.binding.address": "127.0.0.1",
+            "spark.connect.grpc.binding.port": spark_port,
+            "spark.scheduler.mode": "FAIR",
+            "spark.ui.port": free_port(),
+        }
+        spark = [f"{os.environ['SPARK_HOME']}/bin/spark-submit", "--master", "local[2]"]
+        spark += [word for key, value in settings.items() for word in ("--conf", f"{key}={value}")]
+        spark += ["--class", "org.apache.spark.sql.connect.service.SparkConnectServer", "spark-internal"]
+        self.spark = self.start("spark", spark, processes)
+        # An older build ignores variables of ports that it does not have.
+        ports = {f"LIBRA_NODE_{name}": f"127.0.0.1:{free_port()}" for name in ("GRPC", "CONNECT", "FLIGHT", "LIVY")}
+        ports |= {"LIBRA_NODE_HTTP": f"127.0.0.1:{port}", "LIBRA_SPARK_REMOTE": f"sc://127.0.0.1:{spark_port}"}
+        self.guard = self.start("libra", [checkout / "target/release/libra", "serve"], processes, ports)
+        self.connection = http.client.HTTPConnection("127.0.0.1", port)
+
+    def start(self, name, command, processes, variables=None):
+        log = processes.enter_context(open(self.folder / f"{name}.log", "w"))
+        variables = {**os.environ, "SPARK_LOCAL_IP": "127.0.0.1", **(variables or {})}
+        process = subprocess.Popen(command, cwd=self.folder, env=variables, stdout=log, stderr=log)
+        processes.callback(process.wait)
+        processes.callback(process.terminate)
+        return process
+
+    def call(self):
+        began = time.perf_counter()
+        path, body = "/api/v1/sessions/default/statements?wait=50", b'{"code": "SELECT 1"}'
+        self.connection.request("POST", path, body, {"Content-Type": "application/json"})
+        statement = json.load(self.connection.getresponse())
+        self.times_ms.append((time.perf_counter() - began) * 1000)
+        if statement.get("state") != "succeeded":
+            raise ConnectionError(statement)
+
+    def wait_for_first_answer(self):
+        deadline = time.monotonic() + START_WITHIN_S
+        while True:
+            try:
+                return self.call()
+            except ConnectionError:
+                if time.monotonic() > deadline:
+                    raise
+                self.connection.close()
+                time.sleep(0.5)
+
+    def processor_ms(self):
+        """Processor time so far: of the coordinator, and of Spark's own threads."""
+        guard, spark = Path(f"/proc/{self.guard.pid}"), Path(f"/proc/{self.spark.pid}")
+        children = "".join(file.read_text() for file in guard.glob("task/*/children")).split()
+        of_jvm = 0
+        for thread in spark.glob("task/*"):
+            # Threads of statements end all the time.
+            with contextlib.suppress(OSError):
+                of_jvm += ticks_ms(thread / "stat") if (thread / "comm").read_text().startswith(THREADS_OF_THE_JVM) else 0
+        return sum(ticks_ms(Path(f"/proc/{child}/stat")) for child in children), ticks_ms(spark / "stat") - of_jvm
+
+    def recorder(self, *command):
+        subprocess.run(["jcmd", str(self.spark.pid), *command], check=True, stdout=subprocess.DEVNULL)
+
+    def plugin_samples(self):
+        """Stops the recording. Returns the number of samples in the plug-in, and of all samples."""
+        file = self.folder / "samples.jfr"
+        self.recorder("JFR.stop", "name=cost", f"filename={file}")
+        text = subprocess.check_output(["jfr", "print", "--stack-depth", "512", "--events", "jdk.ExecutionSample", file])
+        samples = text.decode().split("jdk.ExecutionSample {")[1:]
+        return sum(map(is_in_plugin, samples)), len(samples)
+
+
+def is_in_plugin(sample):
+    """Whether the plug-in works in this sample, or has called the code that does."""
+    frames = [line.strip() for line in sample.partition("stackTrace = [")[2].splitlines()]
+    nearest = next((at for at, frame in enumerate(frames) if frame.startswith(PLUGIN)), None)
+    return nearest is not None and not frames[nearest - 1].startswith(PASSES_ON)
+
+
+def in_turns(builds, calls):
+    for number in range(calls):
+        for build in builds if number % 2 else reversed(builds):
+            build.call()
+
+
+def measure(builds, calls):
+    """For each build, in ms per call: the median time, and the processor time of coordinator and plug-in."""
+    for build in builds:
+        build.wait_for_first_answer()
+    in_turns(builds, WARM_UP_CALLS)
+    for build in builds:
+        build.times_ms.clear()
+        build.recorder("JFR.start", "name=cost", "settings=none", "+jdk.ExecutionSample#enabled=true", "+jdk.ExecutionSample#period=5ms")
+    begins = [build.processor_ms() for build in builds]
+    in_turns(builds, calls)
+    ends = [build.processor_ms() for build in builds]
+    for name, build, begin, end in zip(("before", "now"), builds, begins, ends):
+        coordinator, spark = ((last - first) / calls for first, last in zip(begin, end))
+        own, samples = build.plugin_samples()
+        median, plugin = statistics.median(build.times_ms), spark * own / samples
+        print(f"{name}: p50 {median:.2f} ms; processor time: coordinator {coordinator:.3f} ms, Spark {spark:.2f} ms,", end=" ")
+        print(f"of that the plug-in {plugin:.3f} ms ({own} of {samples} samples)")
+        yield median, coordinator + plugin
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("older", type=Path)
+    parser.add_argument("--calls", type=int, default=10_000)
+    options = parser.parse_args()
+    checkouts = {"before": options.older.resolve(), "now": Path(__file__).resolve().parents[2]}
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as processes:
+        builds = [Build(checkout, Path(folder, name), processes) for name, checkout in checkouts.items()]
+        before, now = measure(builds, options.calls)
+    slower, more = now[0] - before[0], now[1] - before[1]
+    print(f"p50: {slower:+.2f} ms, {now[0] / before[0]:.3f} times as long; at most {MAX_SLOWER_MS} ms")
+    print(f"processor time: {more:+.3f} ms, {now[1] / before[1]:.3f} times as much; at most {MAX_MORE_PROCESSOR_MS} ms")
+    return slower > MAX_SLOWER_MS or more > MAX_MORE_PROCESSOR_MS
+
+
+if __name__ == "__main__":
+    sys.exit(main())

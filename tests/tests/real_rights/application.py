@@ -1,0 +1,24 @@
+"""Rights in a Spark application that belongs to one session. See `users.py` for the arguments."""
+
+from users import DENIED, call
+
+CREATE = "CREATE TABLE mine (a INT) USING parquet"
+GRANT = {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"}
+
+
+def error_of(sql):
+    """The class of the error; None if the statement succeeds."""
+    statement = call("bob", "POST", "sessions/bob/statements?wait=40", {"code": sql})
+    while statement["state"] in ("queued", "running"):
+        statement = call("bob", "GET", f"statements/{statement['jobId']}?wait=40")
+    return statement.get("error", {}).get("errorClass")
+
+
+assert error_of(CREATE) == DENIED
+call("admin", "POST", "rights", GRANT)
+assert error_of(CREATE) is None
+call("admin", "DELETE", "rights", GRANT)
+assert error_of(CREATE.replace("mine", "more")) == DENIED
+assert error_of("GRANT SELECT ON mine TO alice") is None
+assert call("alice", "GET", "rights")["grants"][0]["object"] == "spark_catalog.default.mine"
+call("bob", "DELETE", "sessions/bob")
