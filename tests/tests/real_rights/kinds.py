@@ -222,7 +222,7 @@ def delete_through_view(session):
     USERS["admin"][0]("GRANT SELECT ON ice.sales.orders TO bob")
     try:
         session.table("ice.sales.orders").createOrReplaceTempView("orders")
-        session.sql("DELETE FROM orders WHERE price > id")
+        session.sql("DELETE FROM orders")
     finally:
         USERS["admin"][0]("REVOKE SELECT ON ice.sales.orders FROM bob")
 

@@ -290,7 +290,7 @@ mod tests {
             names.join(" "),
             "activeStatements appId application conf createdAt endpoint epoch error lastActivity mode moves owner \
              resets \
-             sessionId sparkSessionId sparkUiUrl sparkVersion state statements user"
+             sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
         );
         let application = r#"{"executors":2,"id":"app-1","state":"running","uiUrl":"http://ui"}"#;
         assert_eq!(json["application"].to_string(), application);

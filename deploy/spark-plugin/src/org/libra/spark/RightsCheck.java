@@ -124,7 +124,8 @@ final class RightsCheck extends Rule<LogicalPlan> {
     return grants.bind(caller);
   }
 
-  private static List<Need> needs(Object request, Caller caller) {
+  /** The rights that a request needs for what Spark does outside of plans. */
+  static List<Need> needs(Object request, Caller caller) {
     if (request instanceof AddArtifactsRequest upload) {
       Stream<String> names = upload.getBatch().getArtifactsList().stream().map(artifact -> artifact.getName());
       return Stream.concat(Stream.of(upload.getBeginChunk().getName()), names)

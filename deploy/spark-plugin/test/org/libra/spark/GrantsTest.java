@@ -2,17 +2,20 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNotNull;
-import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.github.luben.zstd.Zstd;
 import java.io.IOException;
 import java.util.List;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.Relation;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.sparkproject.connect.protobuf.ByteString;
 
 class GrantsTest {
   private static final ObjectMapper JSON = new ObjectMapper();
@@ -82,21 +85,36 @@ class GrantsTest {
     assertFalse(allow(caller("bob", "{'isReader': true}"), Right.SELECT, ORDERS));
   }
 
-  private static String deniedUpload(String name, Caller caller) {
+  private static boolean mayUpload(String name, Caller caller) {
     AddArtifactsRequest.Builder upload = AddArtifactsRequest.newBuilder();
     upload.getBatchBuilder().addArtifactsBuilder().setName(name);
-    return RightsCheck.deniedUpload(upload.build(), caller);
+    return RightsCheck.needs(upload.build(), caller).stream().allMatch(Grants.present()::allow);
   }
 
   @Test
   void uploadsNeedRightsToo() throws IOException {
     grant("ON", "{'right': 'PATH', 'kind': 'PATH', 'name': ['/data/in'], 'to': 'bob'}");
     Caller bob = caller("bob", "{}");
-    assertNull(deniedUpload("cache/1", bob));
-    assertNull(deniedUpload("forward_to_fs/data/in/x", bob));
+    assertTrue(mayUpload("cache/1", bob));
+    assertTrue(mayUpload("forward_to_fs/data/in/x", bob));
     for (String name : List.of("jars/a.jar", "./jars/a.jar", "classes/A.class", "forward_to_fs/data/x")) {
-      assertNotNull(deniedUpload(name, bob), name);
+      assertFalse(mayUpload(name, bob), name);
     }
+  }
+
+  @Test
+  void codeIsFoundInCompressedPlansToo() {
+    Relation.Builder relation = Relation.newBuilder();
+    relation.getLimitBuilder().getInputBuilder().getMapPartitionsBuilder().getFuncBuilder().getPythonUdfBuilder();
+    ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder();
+    request.getPlanBuilder()
+        .getCompressedOperationBuilder()
+        .setOpType(Plan.CompressedOperation.OpType.OP_TYPE_RELATION)
+        .setData(ByteString.copyFrom(Zstd.compress(relation.build().toByteArray())));
+    List<Need> needs = RightsCheck.needs(request.build(), Caller.NOBODY);
+    assertEquals(List.of(Right.CODE), needs.stream().map(Need::right).toList());
+    request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery("SELECT 1");
+    assertEquals(List.of(), RightsCheck.needs(request.build(), Caller.NOBODY));
   }
 
   @Test

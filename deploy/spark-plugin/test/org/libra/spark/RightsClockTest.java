@@ -7,6 +7,10 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.nio.file.Path;
 import java.util.Arrays;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.Relation;
+import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
@@ -26,6 +30,10 @@ class RightsClockTest {
   private static final String QUERY =
       "SELECT o.price, count(*) FROM orders o JOIN cheap c ON o.id = c.id WHERE o.id > 5 GROUP BY o.price";
 
+  private final ExecutePlanRequest request =
+      ExecutePlanRequest.newBuilder()
+          .setPlan(Plan.newBuilder().setRoot(Relation.newBuilder().setSql(SQL.newBuilder().setQuery(QUERY))))
+          .build();
   private long nanos;
   private int checks;
 
@@ -48,18 +56,19 @@ class RightsClockTest {
       Arrays.sort(millis);
       double median = millis[STATEMENTS / 2];
       System.out.printf("With %,d grants the checks of rights take %.3f ms per statement.%n", GRANTS, median);
-      assertTrue(checks >= 2 * STATEMENTS, checks + " checks");
+      assertTrue(checks >= 3 * STATEMENTS, checks + " checks");
       assertTrue(median <= LIMIT_MS, median + " ms");
     }
   }
 
   /** A server that has run for a while has compiled the checks. */
-  private static void warmUp(SparkSession session) {
+  private void warmUp(SparkSession session) {
     LogicalPlan plan = session.sql(QUERY).queryExecution().analyzed();
     RightsCheck check = new RightsCheck(session);
     for (int i = 0; i < WARM_UP; i++) {
       RightsCheck.afterAnalysis(plan, session);
       check.apply(plan);
+      RightsCheck.refuses(null, request, Caller.current());
     }
   }
 
@@ -68,6 +77,7 @@ class RightsClockTest {
     double[] millis = new double[STATEMENTS];
     for (int i = 0; i < STATEMENTS; i++) {
       nanos = 0;
+      timed(() -> RightsCheck.refuses(null, request, Caller.current()));
       session.sql(QUERY).queryExecution().executedPlan();
       millis[i] = nanos / 1e6;
     }
