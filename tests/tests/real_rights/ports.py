@@ -184,7 +184,7 @@ def mixed(number):
     """Statements of Bob's that need several rights and leave no tables."""
     return [
         "SELECT name FROM salaries",
-        "INSERT INTO salaries VALUES ('bob', 1)",
+        "INSERT INTO visits VALUES ('bob')",
         f"CREATE TABLE copy_{number} AS SELECT s.name FROM salaries s JOIN teams t ON s.name = t.name",
         f"INSERT INTO copy_{number} SELECT team FROM teams",
         f"ALTER TABLE copy_{number} SET TBLPROPERTIES ('round' = '{number}')",
@@ -225,6 +225,8 @@ def report():
     """What was reported as missing is enough when it is granted."""
     alice = USERS["alice"][0]
     alice("CREATE TABLE teams USING parquet AS SELECT 'bob' AS name, 'red' AS team")
+    # Nobody reads this table: with a file for each round, each read would take longer.
+    alice("CREATE TABLE visits (name STRING) USING parquet")
     path = {row[0]: row[1] for row in alice("DESCRIBE TABLE EXTENDED teams")}["Location"]
     call("admin", "PATCH", "settings", {"rights": "report"})
     errors = mixed_load(path)
