@@ -35,6 +35,7 @@
     ("PoolInterceptor.java", include_str!("src/org/libra/spark/PoolInterceptor.java")),
     ("ProcedureCheck.java", include_str!("src/org/libra/spark/ProcedureCheck.java")),
     ("Profiles.java", include_str!("src/org/libra/spark/Profiles.java")),
+    ("RecentEntries.java", include_str!("src/org/libra/spark/RecentEntries.java")),
     ("Right.java", include_str!("src/org/libra/spark/Right.java")),
     ("RightsCheck.java", include_str!("src/org/libra/spark/RightsCheck.java")),
     ("Safeguards.java", include_str!("src/org/libra/spark/Safeguards.java")),

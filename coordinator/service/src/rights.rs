@@ -175,6 +175,9 @@ impl Service {
 
     /// Records the rights that statements have lacked since the last call, while missing rights are only reported.
     pub async fn record_missing_rights(&self) {
+        if self.view(rights_mode) == RightsMode::Off {
+            return;
+        }
         let missing: Vec<Grant> = self.view(|registry| {
             let reported = self.inner.spark_operations.missing_rights();
             let grants = reported.iter().filter_map(GrantMessage::to_grant);

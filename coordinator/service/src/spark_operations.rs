@@ -24,7 +24,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const LAST_NUMBERS: Duration = Duration::from_secs(3);
 /// An operation is forgotten this long after its last change, unless it still has tasks or waits.
 const KEPT_FOR: Duration = Duration::from_secs(600);
-/// Maximum number of ended operations that are kept of each server.
+/// Time between two searches for operations to forget. A search takes milliseconds, because it visits all of them.
+const FORGET_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of ended operations of each server that are left after a search.
 const MAX_ENDED: usize = 10_000;
 
 /// The known operations of each server, by id.
@@ -88,11 +90,9 @@ impl SparkOperations {
             let ended = known.iter().filter(|(_, it)| !it.is_active());
             let excess = ended.clone().count().saturating_sub(MAX_ENDED);
             if excess > 0 {
-                let mut ended: Vec<_> = ended.map(|(id, it)| (it.changed_at, id.clone())).collect();
-                ended.sort_unstable();
-                for (_, id) in ended.iter().take(excess) {
-                    known.remove(id);
-                }
+                let mut times: Vec<_> = ended.map(|(_, it)| it.changed_at).collect();
+                let last_forgotten = *times.select_nth_unstable(excess - 1).1;
+                known.retain(|_, it| it.is_active() || it.changed_at > last_forgotten);
             }
         }
         servers.retain(|_, known| !known.is_empty());
@@ -142,6 +142,7 @@ impl Service {
         let mut servers = BTreeMap::new();
         let mut clock = interval(INTERVAL);
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut forgotten_at = Instant::now();
         loop {
             let now = clock.tick().await;
             self.find_busy_servers(&mut servers, options, now);
@@ -149,7 +150,10 @@ impl Service {
                 now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
             });
             join_all(due.map(|(name, server)| self.ask(name, server))).await;
-            self.inner.spark_operations.forget_old(Instant::now());
+            if now.saturating_duration_since(forgotten_at) >= FORGET_INTERVAL {
+                forgotten_at = now;
+                self.inner.spark_operations.forget_old(Instant::now());
+            }
         }
     }
 

@@ -1,10 +1,13 @@
 package org.libra.spark;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import org.sparkproject.connect.grpc.Metadata;
 
 /**
@@ -21,6 +24,8 @@ record Caller(String name, List<String> principals, boolean isAdmin, boolean isR
       Metadata.Key.of("libra-caller-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
   private static final ObjectMapper JSON = new ObjectMapper();
+  /** By user and header. A user sends the same header with each request. */
+  private static final Map<List<String>, Caller> PARSED = RecentEntries.upTo(1_000);
   /** Threads inherit it from the one that starts them, as they do Spark's own name of the user. */
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
   /** Restores sessions. What it creates is checked again when it is used. */
@@ -39,8 +44,15 @@ record Caller(String name, List<String> principals, boolean isAdmin, boolean isR
   /** The caller of a request; {@code user} is null if Libra names none. */
   static Caller of(String user, Metadata headers) {
     byte[] header = headers.get(HEADER);
+    if (header == null) {
+      return NOBODY;
+    }
+    return PARSED.computeIfAbsent(List.of(user == null ? "" : user, new String(header, UTF_8)), Caller::parse);
+  }
+
+  private static Caller parse(List<String> userAndHeader) {
     try {
-      return header == null ? NOBODY : of(user == null ? "" : user, JSON.readTree(header));
+      return of(userAndHeader.get(0), JSON.readTree(userAndHeader.get(1)));
     } catch (IOException unreadable) {
       return NOBODY;
     }

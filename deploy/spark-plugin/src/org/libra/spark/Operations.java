@@ -3,23 +3,18 @@ package org.libra.spark;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import com.google.common.cache.Cache;
-import com.google.common.cache.CacheBuilder;
-import com.google.common.cache.RemovalNotification;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ConcurrentSkipListMap;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.AccumulableInfo;
@@ -33,7 +28,11 @@ import org.apache.spark.scheduler.TaskSetManager;
 import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** What the operations of this server consume, and what they wait for. Libra asks for it: see {@link CallsFromLibra}. */
+/**
+ * What the operations of this server consume, and what they wait for. Libra asks for it: see {@link CallsFromLibra}.
+ *
+ * <p>The lock of this class guards all operations.
+ */
 final class Operations extends SparkListener {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final int MAX_OPERATIONS = 100_000;
@@ -43,20 +42,15 @@ final class Operations extends SparkListener {
   /** Name of the queue in which Spark's events wait for this listener. */
   static final String QUEUE = "libra";
 
-  private static final Cache<String, Operation> ALL =
-      CacheBuilder.newBuilder()
-          .maximumSize(MAX_OPERATIONS)
-          .expireAfterAccess(KEPT_FOR)
-          .removalListener((RemovalNotification<String, Operation> removed) -> removed.getValue().forget())
-          .build();
-  /** The operations of {@link #ALL} by their last change. Libra asks often, and few of them have changed since. */
-  private static final ConcurrentSkipListMap<Long, Operation> BY_CHANGE = new ConcurrentSkipListMap<>();
-  /** Those that wait for a table, or had running tasks when Libra asked last. */
-  private static final Set<Operation> ACTIVE = ConcurrentHashMap.newKeySet();
+  private static final Map<String, Operation> ALL = new HashMap<>();
+  /** The ends of a list of {@link #ALL} by their last change. Libra asks often, and few of them have changed since. */
+  private static Operation oldest;
+  private static Operation newest;
+  /** Counts all changes. It begins with the time, so that it is higher than in an earlier process. */
+  private static long changes = System.currentTimeMillis() * 1000;
 
   /** The operation's id of each stage, by stage id. */
-  private final Cache<Integer, String> stages =
-      CacheBuilder.newBuilder().maximumSize(MAX_OPERATIONS).build();
+  private final Map<Integer, String> stages = RecentEntries.upTo(MAX_OPERATIONS);
 
   private final int coresPerTask;
 
@@ -79,17 +73,19 @@ final class Operations extends SparkListener {
 
   @Override
   public void onTaskStart(SparkListenerTaskStart event) {
-    String operation = stages.getIfPresent(event.stageId());
+    String operation = stages.get(event.stageId());
     if (operation != null) {
-      of(operation).taskStarted(event.taskInfo().taskId());
+      Task task = new Task(System.nanoTime(), new Usage());
+      change(operation, it -> it.running.put(event.taskInfo().taskId(), task));
     }
   }
 
   @Override
   public void onTaskEnd(SparkListenerTaskEnd event) {
-    String operation = stages.getIfPresent(event.stageId());
+    String operation = stages.get(event.stageId());
     if (operation != null) {
-      of(operation).taskEnded(event.taskInfo().taskId(), Usage.of(event, coresPerTask));
+      Usage usage = Usage.of(event, coresPerTask);
+      change(operation, it -> it.taskEnded(event.taskInfo().taskId(), usage));
     }
   }
 
@@ -98,18 +94,24 @@ final class Operations extends SparkListener {
   public void onExecutorMetricsUpdate(SparkListenerExecutorMetricsUpdate event) {
     for (Tuple4<Object, Object, Object, scala.collection.immutable.Seq<AccumulableInfo>> task :
         CollectionConverters.asJava(event.accumUpdates())) {
-      String operation = stages.getIfPresent((Integer) task._2());
+      String operation = stages.get((Integer) task._2());
       if (operation != null) {
-        of(operation).taskRuns((Long) task._1(), Usage.of(CollectionConverters.asJava(task._4())));
+        Usage usage = Usage.of(CollectionConverters.asJava(task._4()));
+        change(operation, it -> it.taskRuns((Long) task._1(), usage));
       }
     }
   }
 
-  private static Operation of(String id) {
-    try {
-      return ALL.get(id, () -> new Operation(id));
-    } catch (ExecutionException impossible) {
-      throw new IllegalStateException(impossible);
+  /** Changes an operation, which need not be known yet. Does nothing without an id, because nobody could ask for it. */
+  private static synchronized void change(String id, Consumer<Operation> change) {
+    if (id.isEmpty()) {
+      return;
+    }
+    Operation operation = ALL.computeIfAbsent(id, Operation::new);
+    change.accept(operation);
+    operation.becomeNewest();
+    while (ALL.size() > MAX_OPERATIONS || operation.changedAt - oldest.changedAt > KEPT_FOR.toNanos()) {
+      ALL.remove(oldest.id).unlink();
     }
   }
 
@@ -120,22 +122,19 @@ final class Operations extends SparkListener {
    * @return to be closed when the wait has ended
    */
   static Wait waitFor(String table, Supplier<Collection<String>> others) {
-    String id = Driver.operation();
-    // Without an id nobody can ask for it.
-    Operation operation = id.isEmpty() ? new Operation(id) : of(id);
-    return operation.begin(new Wait(operation, id, table, others));
+    Wait wait = new Wait(Driver.operation(), table, others);
+    change(wait.id, it -> it.wait = wait);
+    return wait;
   }
 
   /** Notes the tables that the operation of this thread uses. */
   static void noteTables(Set<String> reads, Set<String> writes) {
-    if (!reads.isEmpty() || !writes.isEmpty()) {
-      of(Driver.operation()).noteTables(reads, writes);
-    }
+    change(Driver.operation(), it -> it.noteTables(reads, writes));
   }
 
   /** Notes rights that an operation lacks. It may go on, because rights are only reported. */
   static void noteMissing(String operation, List<Need> needs) {
-    of(operation).noteMissing(needs);
+    change(operation, it -> it.noteMissing(needs));
   }
 
   /**
@@ -146,23 +145,29 @@ final class Operations extends SparkListener {
   static String changedSince(long since, SparkContext context) {
     Map<String, Integer> tasks = new HashMap<>();
     countTasks(context.taskScheduler().rootPool(), tasks);
-    ObjectNode answer = JSON.createObjectNode();
-    // Before reading: what changes meanwhile is in the next answer too.
-    long next = Operation.lastChange();
-    // The number comes from an earlier process.
-    long first = since > next ? 0 : since;
-    answer.put("next", next);
+    return changedSince(since, tasks).toString();
+  }
+
+  /** @param tasks the number of running tasks of each operation that has some */
+  static synchronized ObjectNode changedSince(long since, Map<String, Integer> tasks) {
+    tasks.keySet().forEach(id -> change(id, it -> {}));
+    // A higher number comes from an earlier process.
+    long first = since > changes ? 0 : since;
+    List<Operation> changed = new ArrayList<>();
+    for (Operation operation = newest; operation != null && operation.change > first; operation = operation.older) {
+      changed.add(operation);
+    }
+    ObjectNode answer = JSON.createObjectNode().put("next", changes);
     ObjectNode operations = answer.putObject("operations");
-    Set<Operation> asked = new HashSet<>(ACTIVE);
-    tasks.keySet().forEach(id -> asked.add(of(id)));
-    asked.addAll(BY_CHANGE.tailMap(first, false).values());
-    for (Operation operation : asked) {
-      if (operation.write(tasks.getOrDefault(operation.id, 0), first, operations)) {
-        // It is in use, so it must not expire.
-        ALL.getIfPresent(operation.id);
+    for (Operation operation : changed) {
+      int before = operation.runningTasks;
+      operation.write(tasks.getOrDefault(operation.id, 0), operations);
+      if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
+        // Its numbers change without events. So it is in the next answer too, for each node that asks.
+        operation.becomeNewest();
       }
     }
-    return answer.toString();
+    return answer;
   }
 
   /** The number of tasks that run now, by operation, as JSON. Cancelled tasks count until they have ended. */
@@ -191,9 +196,6 @@ final class Operations extends SparkListener {
   private record Task(long startedAt, Usage usage) {}
 
   private static final class Operation {
-    /** Counts all changes. It begins with the time, so that it is higher than in an earlier process. */
-    private static long changes = System.currentTimeMillis() * 1000;
-
     private final String id;
     private final Usage ended = new Usage();
     private final Map<Long, Task> running = new HashMap<>();
@@ -202,101 +204,73 @@ final class Operations extends SparkListener {
     private final Set<String> writes = new TreeSet<>();
     private final Set<Need> missing = new LinkedHashSet<>();
     private Wait wait;
-    private long changed;
-    /** Whether nobody can ask for the operation any more. */
-    private boolean isForgotten;
+    /** The number of its last change, and its time by {@link System#nanoTime}. */
+    private long change;
+    private long changedAt;
+    /** Its neighbours in the list of all operations. */
+    private Operation older;
+    private Operation newer;
 
-    /** @param id empty if nobody can ask for the operation */
     Operation(String id) {
       this.id = id;
-      isForgotten = id.isEmpty();
-      noteChange();
     }
 
-    private synchronized void noteChange() {
-      // Whoever reads the number of a change must find the change.
-      synchronized (BY_CHANGE) {
-        BY_CHANGE.remove(changed);
-        changed = ++changes;
-        if (!isForgotten) {
-          BY_CHANGE.put(changed, this);
-        }
+    void becomeNewest() {
+      change = ++changes;
+      changedAt = System.nanoTime();
+      if (newest == this) {
+        return;
       }
-    }
-
-    static long lastChange() {
-      synchronized (BY_CHANGE) {
-        return changes;
+      unlink();
+      older = newest;
+      if (newest == null) {
+        oldest = this;
+      } else {
+        newest.newer = this;
       }
+      newest = this;
     }
 
-    synchronized void forget() {
-      isForgotten = true;
-      BY_CHANGE.remove(changed);
-      ACTIVE.remove(this);
+    /** Takes it out of the list, if it is in there. It is not the newest one. */
+    void unlink() {
+      if (oldest == this) {
+        oldest = newer;
+      }
+      if (older != null) {
+        older.newer = newer;
+      }
+      if (newer != null) {
+        newer.older = older;
+      }
+      older = null;
+      newer = null;
     }
 
-    synchronized void taskStarted(long task) {
-      running.put(task, new Task(System.nanoTime(), new Usage()));
-      noteChange();
-    }
-
-    synchronized void taskRuns(long task, Usage usage) {
+    void taskRuns(long task, Usage usage) {
       running.computeIfPresent(task, (id, known) -> new Task(known.startedAt(), usage));
-      noteChange();
     }
 
-    synchronized void taskEnded(long task, Usage usage) {
+    void taskEnded(long task, Usage usage) {
       running.remove(task);
       ended.add(usage);
-      noteChange();
     }
 
-    synchronized void noteTables(Set<String> read, Set<String> written) {
-      if (reads.addAll(read) | writes.addAll(written)) {
-        noteChange();
+    void noteTables(Set<String> read, Set<String> written) {
+      reads.addAll(read);
+      writes.addAll(written);
+    }
+
+    void noteMissing(List<Need> needs) {
+      if (missing.size() < MAX_MISSING) {
+        missing.addAll(needs);
       }
     }
 
-    synchronized void noteMissing(List<Need> needs) {
-      if (missing.size() < MAX_MISSING && missing.addAll(needs)) {
-        noteChange();
-      }
-    }
-
-    synchronized Wait begin(Wait begun) {
-      wait = begun;
-      if (!isForgotten) {
-        ACTIVE.add(this);
-      }
-      return begun;
-    }
-
-    synchronized void end(Wait ended) {
-      if (wait == ended) {
-        wait = null;
-        noteChange();
-      }
-    }
-
-    /** Adds the operation, if it is active or has changed. Returns whether it is active. */
-    synchronized boolean write(int tasks, long since, ObjectNode operations) {
-      if (runningTasks != tasks) {
-        runningTasks = tasks;
-        noteChange();
-      }
+    void write(int tasks, ObjectNode operations) {
+      runningTasks = tasks;
       if (tasks == 0) {
         // Their ends may have been lost.
         running.clear();
-      }
-      boolean isActive = tasks > 0 || wait != null;
-      if (isActive && !isForgotten) {
-        ACTIVE.add(this);
-      } else {
-        ACTIVE.remove(this);
-      }
-      if (changed <= since && !isActive) {
-        return false;
       }
       Usage usage = new Usage();
       usage.add(ended);
@@ -315,19 +289,16 @@ final class Operations extends SparkListener {
       if (wait != null) {
         wait.write(operation);
       }
-      return isActive;
     }
   }
 
   /** A wait for a table. */
   static final class Wait implements AutoCloseable {
-    private final Operation operation;
     private final String id;
     private final String table;
     private final Supplier<Collection<String>> others;
 
-    private Wait(Operation operation, String id, String table, Supplier<Collection<String>> others) {
-      this.operation = operation;
+    private Wait(String id, String table, Supplier<Collection<String>> others) {
       this.id = id;
       this.table = table;
       this.others = others;
@@ -346,7 +317,7 @@ final class Operations extends SparkListener {
 
     @Override
     public void close() {
-      operation.end(this);
+      change(id, it -> it.wait = it.wait == this ? null : it.wait);
     }
   }
 }

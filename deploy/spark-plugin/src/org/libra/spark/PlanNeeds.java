@@ -130,6 +130,10 @@ final class PlanNeeds {
     this.grants = grants;
   }
 
+  boolean hasTables() {
+    return !reads.isEmpty() || !writes.isEmpty();
+  }
+
   /** The names of the tables and views that the plan reads, those inside of views included. */
   Set<String> reads() {
     return names(reads);

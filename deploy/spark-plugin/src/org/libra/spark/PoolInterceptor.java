@@ -80,6 +80,9 @@ public final class PoolInterceptor implements ServerInterceptor {
           "spark.streaming.internal.batchTime",
           "spark.streaming.internal.outputOpId");
 
+  /** The SparkContext whose settings have none of these keys any more. */
+  private static volatile SparkContext cleaned;
+
   /** Called once, when the Connect server starts. */
   public PoolInterceptor() {
     JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
@@ -188,7 +191,10 @@ public final class PoolInterceptor implements ServerInterceptor {
   private static void set(String pool, String group, boolean isCall) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
-      forget(context.get().conf());
+      if (cleaned != context.get()) {
+        forget(context.get().conf());
+        cleaned = context.get();
+      }
       context.get().setLocalProperty(POOL, pool);
       context.get().setLocalProperty(GROUP, group);
       context.get().setLocalProperty(Driver.STARTED, isCall ? String.valueOf(System.nanoTime()) : null);

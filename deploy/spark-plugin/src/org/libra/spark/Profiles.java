@@ -3,8 +3,6 @@ package org.libra.spark;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import com.google.common.cache.Cache;
-import com.google.common.cache.CacheBuilder;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.List;
@@ -52,15 +50,11 @@ final class Profiles extends SparkListener {
   private static final String ROWS = "number of output rows";
 
   /** The plans of each operation, as ids of Spark's SQL executions. */
-  private static final Cache<String, Set<Long>> PLANS = cache();
+  private static final Map<String, Set<Long>> PLANS = RecentEntries.upTo(MAX_KEPT);
   /** The ids of the metrics that each stage has changed. */
-  private static final Cache<Integer, Supplier<Set<Long>>> METRICS = cache();
+  private static final Map<Integer, Supplier<Set<Long>>> METRICS = RecentEntries.upTo(MAX_KEPT);
 
   private Profiles() {}
-
-  private static <K, V> Cache<K, V> cache() {
-    return CacheBuilder.newBuilder().maximumSize(MAX_KEPT).build();
-  }
 
   /** Begins to take notes. To be called once for each SparkContext. */
   static void collect(SparkContext context) {
@@ -72,8 +66,8 @@ final class Profiles extends SparkListener {
     if (event instanceof SparkListenerSQLExecutionStart) {
       SparkListenerSQLExecutionStart start = (SparkListenerSQLExecutionStart) event;
       if (start.jobGroupId().isDefined()) {
-        Set<Long> added = new TreeSet<>(Set.of(start.executionId()));
-        PLANS.asMap().merge(start.jobGroupId().get(), added, Profiles::union);
+        Set<Long> added = Set.of(start.executionId());
+        PLANS.merge(start.jobGroupId().get(), added, Profiles::union);
       }
     }
   }
@@ -107,14 +101,14 @@ final class Profiles extends SparkListener {
     ObjectNode answer = JSON.createObjectNode();
     ArrayNode plans = answer.putArray("plans");
     Set<Integer> stages = new TreeSet<>();
-    for (long id : PLANS.asMap().getOrDefault(operation, Set.of())) {
+    for (long id : PLANS.getOrDefault(operation, Set.of())) {
       SQLAppStatusStore store = SparkSession.getDefaultSession().get().sharedState().statusStore();
       Option<SQLExecutionUIData> plan = store.execution(id);
       if (plan.isDefined()) {
         Map<Long, Set<Integer>> stagesOfMetrics = new HashMap<>();
         for (Object stage : CollectionConverters.asJava(plan.get().stages())) {
           stages.add((Integer) stage);
-          Supplier<Set<Long>> changed = METRICS.getIfPresent((Integer) stage);
+          Supplier<Set<Long>> changed = METRICS.get((Integer) stage);
           for (Long metric : changed == null ? Set.<Long>of() : changed.get()) {
             stagesOfMetrics.computeIfAbsent(metric, key -> new TreeSet<>()).add((Integer) stage);
           }

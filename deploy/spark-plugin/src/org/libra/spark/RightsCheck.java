@@ -57,7 +57,9 @@ final class RightsCheck extends Rule<LogicalPlan> {
     Grants grants = Grants.present();
     PlanNeeds needs = new PlanNeeds(session, grants);
     needs.add(plan, Caller.current());
-    Operations.noteTables(needs.reads(), needs.writes());
+    if (needs.hasTables()) {
+      Operations.noteTables(needs.reads(), needs.writes());
+    }
     refuse(needs, grants);
     if (Caller.current().runsAgain() && needs.runsCode() && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
       throw Errors.of("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);

@@ -90,6 +90,11 @@ final class SessionCalls {
     }
   }
 
+  /** False if {@link #note} certainly finds nothing in the plan. */
+  static boolean mayCreate(Plan plan) {
+    return !plan.hasRoot() || WORTH_PARSING.matcher(plan.getRoot().getSql().getQuery()).find();
+  }
+
   @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
   void note(Plan sent) {
     Plan plan;
@@ -99,7 +104,7 @@ final class SessionCalls {
       // If it creates an object, that object is named as lost.
       return;
     }
-    if (plan.hasRoot() && plan.getRoot().hasSql()) {
+    if (plan.hasRoot()) {
       noteSql(plan.getRoot().getSql().getQuery());
       return;
     }

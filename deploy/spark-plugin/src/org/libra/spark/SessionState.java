@@ -26,7 +26,6 @@ final class SessionState {
   private final SessionUploads uploads;
   private final SessionSecrets secrets;
   private SessionLog log = new SessionLog(0, List.of());
-  private volatile boolean isHandedOver;
   /** The answer of {@link #restore}. {@code null} before it has run. */
   private ArrayNode notRestored;
   /** The objects that the log describes, or that a new session has too. */
@@ -40,19 +39,9 @@ final class SessionState {
     secrets = new SessionSecrets(holder);
   }
 
-  boolean isHandedOver() {
-    return isHandedOver;
-  }
-
-  void handOver(boolean begins) {
-    isHandedOver = begins;
-  }
-
-  /** Deletes the uploads of a closed session. A session that moves to another server keeps them. */
+  /** Deletes the uploads of a closed session. */
   synchronized void end() {
-    if (!isHandedOver) {
-      uploads.delete(log);
-    }
+    uploads.delete(log);
   }
 
   SessionCalls calls() {

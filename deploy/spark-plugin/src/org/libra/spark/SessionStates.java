@@ -1,15 +1,16 @@
 package org.libra.spark;
 
 import com.fasterxml.jackson.databind.JsonNode;
-import com.google.common.cache.Cache;
-import com.google.common.cache.CacheBuilder;
-import java.util.concurrent.ExecutionException;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
+import org.apache.spark.sql.connect.service.SessionStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -23,8 +24,10 @@ import scala.Option;
  */
 final class SessionStates {
   private static final Logger LOG = LoggerFactory.getLogger(SessionStates.class);
-  /** By session, for as long as Spark has it. */
-  private static final Cache<SessionHolder, SessionState> STATES = CacheBuilder.newBuilder().weakKeys().build();
+  /** By session. {@link #open} removes those that Spark has closed. */
+  private static final Map<SessionHolder, SessionState> STATES = new ConcurrentHashMap<>();
+  /** The sessions that move to another server. */
+  private static final Set<SessionState> HANDED_OVER = ConcurrentHashMap.newKeySet();
 
   private SessionStates() {}
 
@@ -35,8 +38,8 @@ final class SessionStates {
   }
 
   private static SessionState state(String user, String session) {
-    SessionHolder holder = STATES.size() == 0 ? null : holder(user, session);
-    return holder == null ? null : STATES.getIfPresent(holder);
+    SessionHolder holder = STATES.isEmpty() ? null : holder(user, session);
+    return holder == null ? null : STATES.get(holder);
   }
 
   /**
@@ -53,10 +56,12 @@ final class SessionStates {
     if (holder == null) {
       return "";
     }
+    STATES.keySet().removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
+    HANDED_OVER.retainAll(STATES.values());
     try {
-      return STATES.get(holder, () -> new SessionState(holder)).restoreOnce(request).toString();
-    } catch (ExecutionException | RuntimeException error) {
-      STATES.invalidate(holder);
+      return STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request).toString();
+    } catch (RuntimeException error) {
+      STATES.remove(holder);
       LOG.error("the state of a session is not kept", error);
       return "null";
     }
@@ -73,7 +78,11 @@ final class SessionStates {
     if (state == null) {
       return "";
     }
-    state.handOver(request.path("handOver").asBoolean());
+    if (request.path("handOver").asBoolean()) {
+      HANDED_OVER.add(state);
+    } else {
+      HANDED_OVER.remove(state);
+    }
     return state.changes(request.path("since").asLong()).toString();
   }
 
@@ -85,6 +94,10 @@ final class SessionStates {
   static boolean note(Object message) {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
+      // Most plans are queries. To find the session would take longer than all else that the plug-in does for them.
+      if (HANDED_OVER.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
+        return false;
+      }
       state = state(request.getUserContext().getUserId(), request.getSessionId());
       if (state != null) {
         state.calls().note(request.getPlan());
@@ -98,10 +111,11 @@ final class SessionStates {
       state = state(request.getUserContext().getUserId(), request.getSessionId());
     } else if (message instanceof ReleaseSessionRequest request) {
       SessionState ended = state(request.getUserContext().getUserId(), request.getSessionId());
-      if (ended != null) {
+      // A session that moves to another server keeps its uploads.
+      if (ended != null && !HANDED_OVER.contains(ended)) {
         ended.end();
       }
     }
-    return state != null && state.isHandedOver();
+    return state != null && HANDED_OVER.contains(state);
   }
 }

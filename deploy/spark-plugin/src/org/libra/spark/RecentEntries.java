@@ -1,0 +1,21 @@
+package org.libra.spark;
+
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** Maps that keep only their newest entries. Each statement uses some, and Guava's caches take much longer. */
+final class RecentEntries {
+  private RecentEntries() {}
+
+  /** An empty map, which several threads can use. */
+  static <K, V> Map<K, V> upTo(int maxSize) {
+    return Collections.synchronizedMap(
+        new LinkedHashMap<K, V>() {
+          @Override
+          protected boolean removeEldestEntry(Map.Entry<K, V> eldest) {
+            return size() > maxSize;
+          }
+        });
+  }
+}
