@@ -19,7 +19,7 @@ const PROTOS: &[&str] = &[
     "libra/admin/v1/admin.proto",
 ];
 
-/// What server reflection tells of, and no more: the operator's service.
+/// The only file that server reflection describes: the operator's service.
 const REFLECTED: &str = "libra/admin/v1/admin.proto";
 
 /// The answers of the operator's service that `libra admin` writes as JSON.
@@ -108,7 +108,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("StatementResult.rows", r#"rename = "rowCount""#),
 ];
 
-/// Numbers of which 0 says that there is none.
+/// Numeric fields in which 0 means "no value".
 const NONE_IF_ZERO: &[&str] = &[
     "idle_timeout_ms",
     "index",
@@ -120,7 +120,7 @@ const NONE_IF_ZERO: &[&str] = &[
     "timeout_ms",
 ];
 
-/// Points in time whose name does not end with `_at_ms`.
+/// Timestamp fields whose names do not end with `_at_ms`.
 const TIMES: &[&str] = &[
     "at_ms",
     "last_activity_ms",
@@ -128,7 +128,7 @@ const TIMES: &[&str] = &[
     "wall_clock_ms",
 ];
 
-/// Gives the operator's messages their form as JSON; `src/json.rs` has the functions.
+/// Sets the JSON format of the operator's messages. The serializer functions are in `src/json.rs`.
 fn as_json(file: &FileDescriptorProto, mut builder: Builder) -> Builder {
     let package = format!(".{}", file.package());
     for words in &file.enum_type {
@@ -170,7 +170,7 @@ fn as_json(file: &FileDescriptorProto, mut builder: Builder) -> Builder {
     builder
 }
 
-/// The form that follows from a field's type and name, where it is not that of its value.
+/// The serde attribute that follows from a field's type and name. `None` if the default JSON format fits.
 fn form(field: &FieldDescriptorProto) -> Option<String> {
     if field.label() == Label::Repeated || field.proto3_optional() {
         return None;
@@ -223,7 +223,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".libra.peer.v1")
         .bytes(".libra.admin.v1")
         .btree_map(".libra.registry.v1")
-        // Few submits have them, and every command is as large as the largest.
+        // These fields are boxed because few submits have them, and every command is as large as the largest variant.
         .boxed(".libra.registry.v1.Submit.create_if_missing")
         .boxed(".libra.registry.v1.Submit.forwarded")
         .boxed(".libra.registry.v1.Submit.failed")

@@ -128,8 +128,8 @@ impl<K: Ord + Clone + Debug + Send + 'static, C: Child> Children<K, C> {
         self.hold(name, &task);
     }
 
-    /// Blocks the name until [`Children::release`] is called. When `task` ends, it must send the supervisor a message,
-    /// on which the supervisor calls `release`.
+    /// Blocks the name until [`Children::release`] is called. When `task` ends, it must send the supervisor a message.
+    /// The supervisor must then call `release`.
     pub(crate) fn hold(&mut self, name: &K, task: &JoinHandle<()>) {
         let task = AbortOnDrop(task.abort_handle());
         self.held.insert(name.clone(), task);

@@ -9,9 +9,9 @@ use libra_proto::registry::{MoveSession, SessionRecord, Unreachable, applied, co
 
 use crate::ports::{Proposed, RegistryPort};
 
-/// Proposes to move the session to another node that is not in `excluded`, and returns the outcome. If the session
-/// moves because its owner cannot store the result of a running statement, `not_stored` is the id of this statement;
-/// otherwise 0.
+/// Proposes to move the session to another node that is not in `excluded`, and returns the outcome. `not_stored` is
+/// normally 0. If the session moves because its owner cannot store the result of a running statement, `not_stored` is
+/// the id of that statement.
 ///
 /// Returns `None`, without a proposal, if no allowed node is up.
 pub async fn move_session_away(

@@ -38,9 +38,9 @@ pub struct SessionView {
     /// Log index at which the session was read.
     pub index: u64,
     pub session: SessionRecord,
-    /// Statements in state `running`, in order of acceptance. Without those that wait to run again.
+    /// Statements in state `running`, in order of acceptance. Statements that wait to run again are left out.
     pub running: Vec<Arc<StatementRecord>>,
-    /// What the session has changed in Spark. `None` if this is nothing, or if Spark has no plug-in that reports it.
+    /// What the session has changed in Spark. `None` if nothing has changed, or if no plug-in in Spark reports changes.
     pub state: Option<Arc<SessionStateRecord>>,
     /// Operations that may still run in Spark although their statement has ended.
     pub cleanups: Vec<CleanupRecord>,
@@ -222,12 +222,12 @@ impl StoreError {
 pub struct StoredProgress {
     /// Whether any response is stored. If so, the statement has certainly reached Spark.
     pub begun: bool,
-    /// True if no stored response was found, but a node that may have some did not answer or could not deliver its
+    /// True if no stored response was found, but a node that may have responses did not answer or could not deliver its
     /// copy. Then the result is read again from Spark's first response, and the statement is never sent again.
     pub perhaps_begun: bool,
-    /// Id of the response after which Spark continues when this node attaches to the operation again. This is
-    /// never a response with a schema. Such a response may also contain the first batch, which would then be
-    /// skipped.
+    /// Id of the response after which Spark continues when this node attaches to the operation again. The id never
+    /// belongs to a response with a schema, because that response may also contain the first batch. Spark would then
+    /// skip the batch.
     pub last_response_id: Option<String>,
     pub rows: u64,
     /// Number of Arrow bytes that are stored.
@@ -333,10 +333,10 @@ pub trait ResultStorePort: Send + Sync + 'static {
     /// stored completely.
     async fn writer(&self, job: JobId, epoch: Epoch) -> Result<Box<dyn ResultWriter>, StoreError>;
 
-    /// Like [`ResultStorePort::writer`], for a result that other nodes store too. Continues from the longest copy that
-    /// any of these nodes has under this or an older epoch. If no copy is found, but a node that may have one does not
-    /// answer, the result starts from the beginning, with [`StoredProgress::perhaps_begun`] set. Fails if an owner
-    /// under a newer epoch already writes the result.
+    /// Like [`ResultStorePort::writer`], for a result that other nodes store too. The writer continues from the longest
+    /// copy on any of these nodes. Only copies from `epoch` or an older epoch count. If no copy is found, but a node
+    /// that may have a copy does not answer, the result starts from the beginning and [`StoredProgress::perhaps_begun`]
+    /// is set. Fails if an owner under a newer epoch already writes the result.
     async fn replicated_writer(
         &self,
         job: JobId,
@@ -356,6 +356,6 @@ pub trait ProgressReporter: Send + Sync + 'static {
     fn reconnecting(&self, job: JobId, reconnecting: bool);
     /// Reports that rows beyond the size limit wait until the client reads them.
     fn waits_for_reader(&self, _job: JobId) {}
-    /// Removes the statement's progress: it has ended, or no longer runs on this node.
+    /// Removes the progress of a statement that has ended or no longer runs on this node.
     fn clear(&self, job: JobId);
 }

@@ -111,9 +111,9 @@ async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(),
     Ok(())
 }
 
-/// Copies the endpoints in this node's configuration file to the registry, if the registry has none. Otherwise, a node
-/// without peers adds and removes endpoints as its file has changed, but keeps those that an operator has added with a
-/// command. A node with peers only warns about endpoints that the registry lacks.
+/// Copies the endpoints from this node's configuration file to the registry, if the registry has none. Otherwise, a
+/// node without peers adds and removes endpoints to match its file, but keeps endpoints that an operator has added with
+/// a command. A node with peers only warns about endpoints that the registry lacks.
 async fn seed_endpoints(registry: &RaftRegistry, config: &Config) -> Result<(), BootstrapError> {
     let own = endpoints_of_file(config);
     if registry.endpoints().is_empty() {

@@ -31,7 +31,7 @@ pub(crate) struct Services {
     pub(crate) peer: PeerService,
     pub(crate) leases: LeaseService,
     pub(crate) admin: AdminService,
-    /// The gRPC health service reports whether this service is ready.
+    /// The service whose readiness the gRPC health check reports.
     pub(crate) service: Service,
     /// Whether other nodes must show a client certificate.
     pub(crate) requires_node_certificates: bool,
@@ -100,7 +100,7 @@ pub(crate) fn start<I: Incoming>(
     })
 }
 
-/// Notes in the request which node has sent it. With `certified`, refuses callers without a node certificate.
+/// Records the sending node in the request. If `certified` is true, refuses callers without a node certificate.
 fn nodes_only(certified: bool, mut request: Request<()>) -> Result<Request<()>, Status> {
     let peer = request.extensions().get::<Peer>();
     let node = peer.and_then(Peer::node);

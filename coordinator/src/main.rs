@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// Replaces the allocator of glibc, which took a quarter of a node's CPU time under load.
+/// Replaces glibc's allocator, which took a quarter of a node's CPU time under load.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

@@ -62,8 +62,8 @@ struct EventBuffer {
     bytes: usize,
     /// `events` contains all events after this position.
     oldest: Position,
-    /// Index of the last log entry that this node has applied. Readers that hold the lock use this index and not
-    /// `EventLog::reached`, because this index fits the events.
+    /// Index of the last log entry that this node has applied. Readers that hold the lock use this index instead of
+    /// `EventLog::reached`, because this index is consistent with `events`.
     applied: u64,
 }
 

@@ -44,8 +44,8 @@ impl ChangeFeed {
         }
     }
 
-    /// Waits until the registry has changed since the last call. The caller must then read the registry, because changes
-    /// until now are skipped. Returns `false` once the node has stopped.
+    /// Waits until the registry has changed since the last call. Discards all pending changes, so the caller must then
+    /// read the registry. Returns `false` once the node has stopped.
     pub async fn changed(&mut self) -> bool {
         let is_open = self.next().await != FeedEvent::Closed;
         if let Some(receiver) = &mut self.receiver {

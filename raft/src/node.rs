@@ -300,9 +300,9 @@ async fn form_group_of_one(
     marked.map_err(|e| StartError::io("write the marker in", &options.data_dir, e))
 }
 
-/// Requests a snapshot when the log has grown by a certain number or size of entries. Then deletes log entries up to
-/// the *older* of the two kept snapshots. So if the newest snapshot is damaged, the older one and the log can replace
-/// it.
+/// Requests a snapshot when the log has grown by a certain number of entries or bytes. Then deletes log entries up to
+/// the *older* of the two kept snapshots. So if the newest snapshot is damaged, the node can recover from the older
+/// snapshot and the log.
 struct LogShortener {
     raft: Raft,
     shared: Arc<SharedRegistry>,

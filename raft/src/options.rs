@@ -21,8 +21,8 @@ pub const FATAL_EXIT_STATUS: i32 = 70;
 /// Upper bound for the configured maximum length of a statement, in bytes. It is the same on all nodes, because the
 /// leader and its followers must accept every statement that one of them accepts.
 pub const MAX_STATEMENT_BYTES: usize = 8 << 20;
-/// A command contains the text of a statement, or records of a backup. This is the maximum size of everything else in
-/// the command, in bytes.
+/// Maximum size of a command without its payload, in bytes. The payload is the text of a statement, or records of a
+/// backup.
 const MAX_COMMAND_OVERHEAD: usize = 1 << 20;
 const MAX_MESSAGE_OVERHEAD: usize = 1 << 20;
 
@@ -71,8 +71,8 @@ pub struct Options {
     pub feed_capacity: usize,
     /// Space on the disk that this node keeps free.
     pub disk: DiskPolicy,
-    /// Only for simulations: the time that each sync of the log takes, by the clock of the runtime. Then no thread
-    /// waits for a disk. Default: `None`, so threads wait for the real disk.
+    /// Only for simulations: how long each sync of the log takes on the runtime's clock. If this option is set, no
+    /// thread waits for a disk. Default: `None`, so threads wait for the real disk.
     pub simulated_disk: Option<Duration>,
     /// Called after a failure that must not be retried, such as a disk error. By default, the process exits with
     /// status 70.
@@ -252,8 +252,8 @@ impl Options {
         self.peers.get(&self.node_id).unwrap_or(&self.advertise)
     }
 
-    /// Maximum size of a message between nodes, in bytes: [`MAX_READ_BYTES`] of log entries, one entry that exceeds
-    /// this limit, and the overhead.
+    /// Maximum size of a message between nodes, in bytes. It is the sum of [`MAX_READ_BYTES`] of log entries, one more
+    /// entry that goes beyond that limit, and the overhead.
     pub(crate) fn max_message_bytes(&self) -> usize {
         MAX_READ_BYTES as usize + self.max_command_bytes + MAX_MESSAGE_OVERHEAD
     }

@@ -69,7 +69,7 @@ pub struct Service {
 
 /// Maximum length of the queue of responses to received log entries.
 const MAX_QUEUED_ANSWERS: usize = 64;
-/// Maximum number of pending messages with commands on one stream.
+/// Maximum number of pending command messages on one stream.
 const MAX_PENDING_PROPOSALS: usize = 1024;
 /// How often a request may have been forwarded before. 0 = a forwarded request is not forwarded again.
 const MAX_HOPS: u32 = 0;

@@ -41,7 +41,7 @@ pub(crate) struct Succession {
     last_leader: AtomicU64,
     /// The term of `last_leader`.
     led: AtomicU64,
-    /// The last term in which this node, or a voter for this node, has taken part in an election out of turn.
+    /// The last term in which this node, or a node that voted for it, has taken part in an election out of turn.
     out_of_turn: AtomicU64,
 }
 

@@ -28,8 +28,8 @@ pub fn grants(order: Order, free: u32, contenders: &[Contender]) -> Vec<JobId> {
     granted
 }
 
-/// Number of slots that each pool gets while all pools always have waiting statements, in the order of `pools`.
-/// `pools` must be sorted by name.
+/// Number of slots that each pool gets if no pool ever runs out of waiting statements. The numbers are in the order of
+/// `pools`, which must be sorted by name.
 pub fn shares(slots: u32, pools: &[PoolShare]) -> Vec<u32> {
     let mut running = vec![0_u32; pools.len()];
     for _ in 0..slots {
@@ -50,8 +50,8 @@ fn next(contender: &Contender, given: u32) -> Option<JobId> {
     (contender.share.room(running) > 0).then_some(candidate.job)
 }
 
-/// Compares two pools, each with the number of its candidates that have got a slot. `Less` means that pool `a` gets
-/// the next slot.
+/// Compares two pools. Each pair is a pool and the number of its candidates that already have a slot. `Less` means that
+/// pool `a` gets the next slot.
 fn compare_by(order: Order, a: (&Contender, u32), b: (&Contender, u32)) -> Ordering {
     let used = |(pool, given): (&Contender, u32)| pool.running.saturating_add(given);
     let oldest =

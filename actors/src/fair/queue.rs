@@ -3,10 +3,10 @@
 //! To save memory, the queue stores only the ids of statements, and each pair of user and session only once. An update
 //! replaces the earlier state of a statement, so the same update may arrive twice.
 //!
-//! The order FAIR gives the next slot to the user with the fewest slots in this pool. Between users with equally
-//! many slots, the one whose last start is longest ago comes first, so that a pool with one slot serves all
-//! users in turn. If that is equal too, the user with the older next statement comes first. The same rules apply
-//! between the sessions of a user. Within a session, the statement that was accepted first starts first.
+//! The order FAIR gives the next slot to the user with the fewest slots in this pool. In a tie, the user whose last
+//! start is longest ago comes first, so that a pool with one slot serves all users in turn. If there is still a tie,
+//! the user whose next statement is older comes first. The same rules apply between the sessions of a user. Within a
+//! session, the statement that was accepted first starts first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,11 +15,10 @@ use libra_proto::types::{EntryState, JobId, QueueEntry, SessionId};
 
 use super::model::{Candidate, Order};
 
-/// Number of lanes without statements that are kept (a lane is one user in one session). Such a lane still
-/// contains the time at which its last statement started.
+/// Maximum number of empty lanes that the queue keeps (a lane is one user in one session). An empty lane still records
+/// when its last statement started.
 const MAX_IDLE_LANES: usize = 1_000;
-/// To find the next statements, [`Queue::head`] pretends to start them, with this start time. It is later than
-/// any real time.
+/// To find the next statements, [`Queue::head`] pretends to start them at this time, which is later than any real time.
 const NOW: u64 = u64::MAX;
 
 /// The statements of one pool on one endpoint that wait or hold a slot.
@@ -51,7 +50,7 @@ struct Entry {
 /// Statements of one user in one session.
 #[derive(Debug, Default)]
 struct Lane {
-    /// Whether statements of this session may start now. They may not, for example, before its Spark session is open.
+    /// Whether statements of this session may start now. False, for example, until the Spark session is open.
     open: bool,
     holding: u32,
     served_ms: u64,

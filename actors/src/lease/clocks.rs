@@ -2,10 +2,10 @@
 //!
 //! PURE: no runtime and no clock. Times are arguments: readings of the leader's monotonic clock.
 //!
-//! **Invariant:** a node is declared down no earlier than lease length plus margin after the last renewal that the
-//! leader has accepted. By that time, the lease has also expired on the node's own clock. Once a node is declared
-//! down, no renewal with the same boot id is accepted. A leader that was paused declares no node down because of the
-//! pause.
+//! **Invariant:** after the last renewal that it has accepted, the leader waits at least the lease length plus the
+//! margin before it declares a node down. By then, the lease has also expired on the node's own clock. Once a node is
+//! declared down, no renewal with the same boot id is accepted. A leader that was paused declares no node down because
+//! of the pause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -143,8 +143,8 @@ impl Clocks {
         }
     }
 
-    /// Records that the previous leader, the node `node_id`, had no quorum for the duration `time` that ended at
-    /// `now`. So this node could not renew its own lease. Call this before any renewal is accepted.
+    /// Records that the previous leader, `node_id`, had no quorum during the last `time` before `now`. Without a
+    /// quorum, the previous leader could not renew its own lease. Call this before any renewal is accepted.
     pub fn was_silent(&mut self, node_id: NodeId, time: Duration, now: Duration) {
         if let Some(seen) = self.nodes.get_mut(&node_id) {
             seen.last_renewal = seen.last_renewal.min(now.saturating_sub(time));
@@ -179,8 +179,8 @@ impl Clocks {
         }
     }
 
-    /// Returns the nodes that are down at `now`. Every call returns such a node again, until the registry also
-    /// has it as down or the node has restarted.
+    /// Returns the nodes that are down at `now`. Later calls return the same nodes again, until the registry also marks
+    /// them as down or they restart.
     pub fn tick(&mut self, now: Duration) -> Vec<DownNode> {
         let due = self.last_tick + self.timing.tick + self.timing.late;
         self.last_tick = now;

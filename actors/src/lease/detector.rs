@@ -64,8 +64,8 @@ impl DetectorHandle {
     }
 
     /// Accepts a renewal that arrived at `received`. Before this call, a quorum must have confirmed that this node
-    /// still leads, in answer to messages that were sent after `received`. Confirm the renewal to the node only if
-    /// this returns `Ok`.
+    /// still leads. Only answers to messages sent after `received` count as confirmation. Confirm the renewal to its
+    /// sender only if this method returns `Ok`.
     pub fn renewed(&self, renewal: Renewal, received: Instant) -> Result<(), Refusal> {
         let received = received.saturating_duration_since(self.0.began);
         let mut term_clocks = self.0.term_clocks.lock();
@@ -100,9 +100,8 @@ impl DetectorHandle {
         counting(term_clocks.as_mut()).map(|term_clocks| term_clocks.clocks.observe(now))
     }
 
-    /// Starts to accept renewals in `term`, until the returned guard is dropped. If the detector restarts after a
-    /// crash in the same term, it continues with the old clocks, because nodes that they show as down may already be
-    /// down in the registry.
+    /// Accepts renewals in `term` until the returned guard is dropped. If the detector restarts after a crash in the
+    /// same term, it keeps the old clocks. A node that is down by the old clocks may already be down in the registry.
     fn begin(&self, term: u64, options: &Options) -> Counting {
         let mut term_clocks = self.0.term_clocks.lock();
         let clocks = match term_clocks.take() {
@@ -197,7 +196,7 @@ fn to_proto(unreachable: Vec<(NodeId, String)>) -> Vec<Unreachable> {
     unreachable.collect()
 }
 
-/// Declares nodes down whose leases have expired. It runs on the node that leads the registry.
+/// Declares a node down when its lease has expired. This loop runs on the node that leads the registry.
 pub(crate) async fn detect(leader: LeaderHandle, handle: DetectorHandle, options: Options) {
     let _counting = handle.begin(leader.term(), &options);
     let mut clock = interval(options.tick);

@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) enum Owner {
     /// This node, under the epoch of the fence.
     This,
-    /// Another node, or this node under another epoch.
+    /// The owner is another node, or this node under another epoch.
     Another,
 }
 

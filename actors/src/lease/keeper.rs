@@ -33,7 +33,7 @@ struct Round {
     options: Options,
     lease: Lease,
     pending: JoinSet<Answer>,
-    /// When this node last registered. If a renewal was sent earlier, its refusal is ignored.
+    /// When this node last registered. The keeper ignores the refusal of a renewal that was sent before this time.
     joined: Instant,
     held: bool,
 }

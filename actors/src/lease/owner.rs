@@ -14,7 +14,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeasePeriod(pub(super) u64);
 
-/// State of this node's lease.
+/// Computes when this node's lease expires, from times that are passed in. `Lease` adds a clock, and is shared.
 #[derive(Debug, Clone)]
 pub struct OwnerLease {
     length: Duration,

@@ -18,7 +18,7 @@ use crate::registry_clock::RegistryClock;
 
 /// Interval between checks for expired statements.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// After this many checks for expired statements, there is one check for idle sessions and old history.
+/// Idle sessions and old history are checked once in this many checks for expired statements.
 const ROUNDS_PER_SWEEP: u64 = 5;
 /// Maximum number of batches of old history that one check removes. This is enough for all statements that can end
 /// between two checks.

@@ -7,7 +7,7 @@ use crate::pump::Handled;
 pub(crate) enum Message {
     /// The registry has changed.
     Feed(Feed, Handled),
-    /// The delay before the restart of this endpoint's arbiter is over: start it.
+    /// Start this endpoint's arbiter: its restart delay is over.
     Start(String),
     /// Crash an actor, for tests.
     Crash {

@@ -22,8 +22,8 @@ pub struct DefaultConf {
     plugins: Plugins,
 }
 
-/// What Spark's settings on one endpoint say: whether Libra's plug-in (`deploy/spark-plugin`) is loaded, and which of
-/// the problems that it prevents are possible.
+/// What Spark's settings on one endpoint reveal: whether Libra's plug-in (`deploy/spark-plugin`) is loaded, and which
+/// problems can occur. The plug-in can prevent these problems.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
     /// Whether the plug-in is configured as a gRPC interceptor. The interceptor passes the pool of each
@@ -191,8 +191,8 @@ impl DefaultConf {
             .collect()
     }
 
-    /// Leaves this default setting out from now on. Returns false if it was already left out. Then Spark has
-    /// refused the key for another reason.
+    /// Leaves this default setting out from now on. Returns false if the setting was already left out. In that case,
+    /// Spark has refused the key for another reason.
     fn leave_out(&self, key: &str) -> bool {
         self.refused.lock().insert(key.to_owned())
     }
@@ -227,7 +227,7 @@ fn settable(own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     kept
 }
 
-/// Reads from Spark's settings how the plug-in works. Other engines with Spark's protocol have none of these
+/// Derives the plug-in's behaviour from Spark's settings. Other engines that speak Spark's protocol have none of these
 /// settings, and none of the problems that the plug-in prevents.
 fn plugin_of(settings: &BTreeMap<String, String>) -> Plugin {
     let keeps_lists = !["", "0"].contains(&setting(settings, KEPT_FILE_LISTS));
@@ -257,7 +257,7 @@ fn task_reaper(settings: &BTreeMap<String, String>) -> TaskReaper {
     }
 }
 
-/// Why nothing ends tasks that ignore a cancellation; `None` if Spark ends them.
+/// The reason why Spark does not end tasks that ignore a cancellation; `None` if Spark ends them.
 fn no_end_of_runaways(reaper: TaskReaper) -> Option<&'static str> {
     match reaper {
         TaskReaper::Unspecified | TaskReaper::On => None,

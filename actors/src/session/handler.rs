@@ -136,7 +136,7 @@ fn start(me: &Me, state: &mut State, view: &SessionView) {
     if let Some(client) = client {
         state.set_spark_user(&client.spark_user_id);
     }
-    // If the session has moved, its state comes from the registry, and not from the original.
+    // Only the first Spark session is cloned from the parent. After a move, the state comes from the registry.
     let is_first = view.session.resets.is_empty();
     let clone_of = client.filter(|_| is_first).and_then(parent_of);
     let conf = Conf {
@@ -150,7 +150,7 @@ fn start(me: &Me, state: &mut State, view: &SessionView) {
     keeper::open(state, me, conf);
 }
 
-/// The name with which Spark gets a user's statements. Empty for an anonymous user.
+/// The user name that Libra sends to Spark with a statement. Empty for an anonymous user.
 fn spark_user_name(user: &str) -> String {
     let is_anonymous = user == UserName::anonymous().as_str();
     if is_anonymous {
@@ -211,8 +211,8 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
     clean_up(me, state, view);
 }
 
-/// Stops operations in Spark whose statements have ended. Each operation holds a slot until Spark runs no task of it,
-/// even if the session has ended.
+/// Stops operations in Spark whose statements have ended. Each operation holds a slot until none of its tasks runs any
+/// more. The operation keeps the slot even if the session has ended.
 fn clean_up(me: &Me, state: &mut State, view: &SessionView) {
     for cleanup in &view.cleanups {
         keeper::clean(state, me, cleanup.clone());

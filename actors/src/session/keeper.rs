@@ -136,7 +136,7 @@ pub(super) struct Conf {
     pub(super) clone_of: Option<Incarnation>,
     /// The state of the previous Spark session.
     pub(super) state: Option<Arc<SessionStateRecord>>,
-    /// The user to whom the views and functions of this state belong. Empty = the user that Spark runs as.
+    /// The user who owns the views and functions in `state`. Empty = the user that Spark runs as.
     pub(super) user: String,
     /// Whether to apply the default settings. False if Spark was launched with them, and for a clone.
     pub(super) with_defaults: bool,
@@ -213,7 +213,7 @@ pub(super) fn find_ui(state: &mut State, to: &ActorRef<Message>) {
     track(state, task);
 }
 
-/// Releases the Spark session, and waits for this at most `release_limit`.
+/// Releases the Spark session. Waits at most `release_limit` for Spark's answer.
 pub(super) fn release(state: &mut State, to: &ActorRef<Message>) {
     if std::mem::replace(&mut state.releasing, true) {
         return;

@@ -51,9 +51,9 @@ pub(crate) enum Message {
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) incarnation: Incarnation,
-    /// Whether Libra's plug-in notes how the state of the session changes.
+    /// Whether Libra's plug-in records changes to the session's state.
     pub(crate) keeps_state: bool,
-    /// What could not be restored from the previous Spark session, with the reasons. Empty = nothing.
+    /// What could not be restored from the previous Spark session, with the reasons. Empty if nothing is missing.
     pub(crate) not_restored: String,
 }
 

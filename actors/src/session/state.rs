@@ -124,8 +124,8 @@ impl State {
         self.client.clone()
     }
 
-    /// A connection to the endpoint of a clean-up, which the session may have left since. `None` if this node cannot
-    /// connect to it.
+    /// A connection to the endpoint of a clean-up. The session may have moved to another endpoint in the meantime.
+    /// `None` if this node cannot connect.
     pub(super) fn client_at(&mut self, endpoint: &str) -> Option<Client> {
         let endpoint = (self.endpoints)(endpoint).ok().flatten()?;
         if endpoint.name() == self.endpoint.name() {

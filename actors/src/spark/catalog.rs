@@ -18,8 +18,8 @@ use super::error::SparkError;
 use super::session::{SparkSession, USER_HEADER};
 
 impl SparkSession {
-    /// Runs a command that only reads the catalog, such as `SHOW TABLES`. Returns its rows as an Arrow stream. They have
-    /// only what `user` may see, with the groups and the role in `access`.
+    /// Runs a command that only reads the catalog, such as `SHOW TABLES`. Returns its rows as an Arrow stream. The rows
+    /// contain only what `user` may see. `access` gives the user's groups and role.
     ///
     /// The text is sent as a [`SqlCommand`], which Spark runs while it analyses the text, without a Spark job.
     /// So the call waits for no executor, and delays no other statement.

@@ -105,8 +105,8 @@ impl Client {
         })
     }
 
-    /// Forwards a client's request unchanged, with the endpoint's own headers added. Returns the response while
-    /// it is still arriving.
+    /// Adds the endpoint's own headers to a client's request, and forwards the request without other changes. Returns
+    /// as soon as the response begins to arrive.
     ///
     /// # Errors
     /// When there is no connection, or the connection breaks before the response begins.

@@ -1,5 +1,5 @@
-//! Converts an error of Spark to a [`StatementError`]. Reads the `ErrorInfo` detail of the gRPC status, and the
-//! response to `FetchErrorDetails`.
+//! Converts a Spark error to a [`StatementError`]. Reads the `ErrorInfo` detail of the gRPC status, and the response to
+//! `FetchErrorDetails`.
 //!
 //! **Invariant:** an error never contains more than [`MAX_BYTES`] of text.
 
@@ -126,8 +126,8 @@ fn parameters(json: Option<&String>) -> BTreeMap<String, String> {
         .unwrap_or_default()
 }
 
-/// Reads the error class and the SQLSTATE from a message of Spark, which has the form
-/// `[CLASS] … SQLSTATE: xxxxx`. Used if the details of the error were lost on the way.
+/// Reads the error class and the SQLSTATE from Spark's error message, which has the form `[CLASS] … SQLSTATE: xxxxx`.
+/// Used if the details of the error were lost on the way.
 fn marked_message(status: &Status) -> Option<(&str, Option<&str>)> {
     if status.code() != Code::Internal {
         return None;

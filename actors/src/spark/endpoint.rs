@@ -137,7 +137,7 @@ impl Endpoint {
         self
     }
 
-    /// The same endpoint with the state that Libra's plug-in there must have before it runs a statement.
+    /// The same endpoint with a source of the state that Libra's plug-in needs before it runs a statement.
     pub fn with_state(mut self, source: Arc<dyn StateSource>) -> Self {
         self.state = Optional(Some(source));
         self

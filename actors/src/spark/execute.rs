@@ -35,12 +35,12 @@ impl SparkSession {
         self.execute_as("", &access, operation_id, sql, pool).await
     }
 
-    /// Sends a statement under `operation_id`, and waits for Spark's answer. Never retried: after
-    /// [`SparkErrorKind::Unreachable`], it is unknown whether Spark has received the statement. Only if Libra's plug-in
-    /// refuses the statement because it lacks the present state, the statement is sent again.
+    /// Sends a statement under `operation_id`, and waits for Spark's answer. A failed call is not retried: after
+    /// [`SparkErrorKind::Unreachable`], it is unknown whether Spark has received the statement. There is one exception.
+    /// If Libra's plug-in lacks the current state and so refuses the statement, the statement is sent again.
     ///
-    /// In the statement, `current_user()` returns `user`, if this is not empty and Spark has Libra's plug-in. The plug-in
-    /// checks the rights of this user, with the groups and the role in `access`.
+    /// If `user` is not empty and Spark has Libra's plug-in, `current_user()` returns `user` in the statement. The
+    /// plug-in checks the user's rights. `access` gives the user's groups and role.
     ///
     /// If the same statement is sent again with the same id, Spark does not run it again, but returns the
     /// responses of the first operation from the beginning.

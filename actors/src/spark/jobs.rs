@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ui;
 
-/// The REST API reports the start and the end of a job with this delay.
+/// Spark's REST API reports the start and the end of a job this long after they happen.
 const DELAY: Duration = Duration::from_millis(100);
 
 /// How the jobs of an operation have ended.

@@ -6,9 +6,9 @@
 //! - [`SparkError`]: errors of Spark itself, and of the connection.
 //! - [`PushedState`], [`SparkOperation`]: what Libra and its plug-in in Spark tell each other.
 //!
-//! **Invariant:** only [`Client::open`] and calls about the server itself have no known server-side session id.
-//! Nothing here sends an operation twice: `execute`, `reattach` and `poison` are never retried. There is one exception:
-//! a call that Libra's plug-in has refused before anything ran.
+//! **Invariant:** every call carries the server-side session id, except [`Client::open`] and calls about the server
+//! itself. This module never sends an operation twice: `execute`, `reattach` and `poison` are not retried. The only
+//! exception is a call that Libra's plug-in has refused before anything ran.
 
 use std::time::Duration;
 

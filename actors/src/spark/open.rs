@@ -113,8 +113,7 @@ impl Client {
     }
 }
 
-/// Calls the web UI of the incarnation's driver once. If it answers, the returned incarnation contains the URL
-/// of the UI.
+/// Calls the web UI of the incarnation's driver once. If the UI answers, the returned incarnation contains its URL.
 async fn with_ui(mut incarnation: Incarnation) -> Incarnation {
     let place = &incarnation.silent_ui;
     if let Some(url) = ui::find(place, &incarnation.app_id, UI_LIMIT).await {
@@ -124,8 +123,8 @@ async fn with_ui(mut incarnation: Incarnation) -> Incarnation {
     incarnation
 }
 
-/// Waits until the web UI of the driver answers, because it starts later than the rest of Spark. Returns the
-/// incarnation with the URL of the UI, or `None` if the UI does not answer within ten minutes.
+/// Waits until the driver's web UI answers. The UI starts later than the rest of Spark. Returns the incarnation with
+/// the UI's URL, or `None` if the UI does not answer within ten minutes.
 pub async fn until_ui_answers(mut incarnation: Incarnation) -> Option<Incarnation> {
     let ends = Instant::now() + UI_STARTS_WITHIN;
     let mut pause = UI_LIMIT;

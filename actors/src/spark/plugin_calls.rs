@@ -1,8 +1,8 @@
-//! Calls to Libra's plug-in in Spark (`deploy/spark-plugin`). Each is a call of Spark Connect's method `Config` with a
-//! header that no client can send. A Spark without the plug-in only finds that it does not know the key.
+//! Calls to Libra's plug-in in Spark (`deploy/spark-plugin`). Each call uses Spark Connect's method `Config` and a
+//! header that no client can send. Without the plug-in, Spark treats the call's key as an unknown setting.
 //!
-//! Each statement names the revision of the state that it relies on. If the plug-in has an older state, or none, it
-//! refuses the statement before anything runs. Then Libra pushes its present state and sends the statement again.
+//! Each statement names the revision of the state that it relies on. If the plug-in has an older state, or none, the
+//! plug-in refuses the statement before anything runs. Then Libra pushes the current state and resends the statement.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -30,7 +30,7 @@ use super::pushed_state::{GrantMessage, PushedState};
 const CALL_HEADER: &str = "libra-call";
 /// The request header with the revision that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
-/// The trailer of a refusal because the plug-in has an older state.
+/// The trailer by which the plug-in says that it has refused a statement because its state is too old.
 const BEHIND_TRAILER: &str = "libra-behind";
 
 const STATE_KEY: &str = "libra.state";
@@ -44,14 +44,14 @@ const GRANT_ANSWER_KEY: &str = "libra.grant-answer";
 const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
-/// After this time, a refused statement is not sent again here: its session may have another owner by then. The caller
-/// gets an error, and decides itself.
+/// After this time, this module stops resending a refused statement, because the session may have another owner by
+/// then. The caller gets an error and decides what to do.
 const REPEAT_WITHIN: Duration = Duration::from_secs(10);
 
 /// The answer of the plug-in about Spark's operations.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Operations {
-    /// The number with which [`Client::operations`] returns only later changes.
+    /// Pass this number to [`Client::operations`] to get only later changes.
     pub next: u64,
     /// The operations by id.
     pub operations: BTreeMap<String, SparkOperation>,
@@ -63,7 +63,7 @@ pub struct Operations {
 pub struct SparkOperation {
     /// Number of tasks in Spark's scheduler, including cancelled ones that still run.
     pub running_tasks: u64,
-    /// Time that its tasks have used cores, in ms.
+    /// Total core time of the operation's tasks, in ms.
     pub core_ms: u64,
     pub read_bytes: u64,
     pub written_bytes: u64,
@@ -72,12 +72,12 @@ pub struct SparkOperation {
     /// Number of ended tasks, including the failed ones.
     pub tasks: u64,
     pub failed_tasks: u64,
-    /// The table that the operation waits for, because others write it.
+    /// The table that the operation waits for, because other operations are writing to the table.
     pub waits_for: Option<TableWait>,
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
-    /// Rights that the operation lacked, while missing rights are only reported.
+    /// Rights that the operation lacked. Used in the mode that reports missing rights but does not enforce them.
     pub missing_rights: Vec<GrantMessage>,
 }
 
@@ -99,8 +99,8 @@ pub struct TableWait {
 }
 
 impl Client {
-    /// The operations of this Spark that have changed since an earlier answer; `since` is its [`Operations::next`]. 0 =
-    /// all operations that the plug-in knows. `None` if Spark has no plug-in that answers this call.
+    /// The operations on this Spark server that have changed since an earlier answer. `since` is that answer's
+    /// [`Operations::next`], or 0 for all operations that the plug-in knows. `None` if no plug-in answers this call.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -119,8 +119,8 @@ impl Client {
         read.map(Some)
     }
 
-    /// The plans of an operation and the stages that compute them, in the JSON of the plug-in's class `Profiles`. `None`
-    /// if Spark has no plug-in that answers this call.
+    /// An operation's plans and the stages that compute them, as JSON. The plug-in's class `Profiles` defines the
+    /// format. `None` if Spark has no plug-in that answers this call.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -163,7 +163,7 @@ impl Client {
         self.endpoint().state()
     }
 
-    /// Gives the plug-in this state, unless it has a later one.
+    /// Sends this state to the plug-in. If the plug-in already has a later state, it keeps the later state.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -195,7 +195,7 @@ impl Client {
         self.call_plugin(OpType::Set(set), limit).await
     }
 
-    /// Checks that Spark has the plug-in, if it must check the rights of the sender.
+    /// Fails if the sender's rights must be checked but Spark has no plug-in to check them.
     async fn require_plugin(&self, access: &StatementAccess) -> Result<(), Status> {
         let Some(state) = self.state().filter(|state| state.needs_plugin(access)) else {
             return Ok(());
@@ -213,12 +213,12 @@ impl Client {
         Err(Status::failed_precondition(message))
     }
 
-    /// Forwards a client's request to analyse or run a plan like [`Client::forward`]. `request` makes the request, for
-    /// each attempt anew.
+    /// Like [`Client::forward`], for a client's request to analyse or run a plan. `request` builds a new request for
+    /// each attempt.
     ///
     /// # Errors
-    /// As [`Client::forward`], and when the plug-in does not take the present state, or has to check rights and is
-    /// missing.
+    /// As [`Client::forward`]. Also fails if the plug-in does not accept the current state, or if rights must be
+    /// checked and the plug-in is missing.
     ///
     /// # Cancel safety
     /// If the future is dropped, it is unknown whether Spark has received the request.
@@ -241,8 +241,8 @@ impl Client {
         self.start_statement(access, send).await
     }
 
-    /// Sends a statement with `send`, which gets the header for the request. If the plug-in refuses the statement
-    /// because it has an older state, pushes the state and sends the statement again.
+    /// Sends a statement by calling `send` with the revision header. If the plug-in refuses the statement because the
+    /// plug-in's state is too old, this method pushes the current state and sends the statement again.
     pub(super) async fn start_statement<T, F>(
         &self,
         access: &StatementAccess,

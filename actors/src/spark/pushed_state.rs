@@ -72,7 +72,7 @@ pub struct GrantMessage {
     pub to: String,
 }
 
-/// A user with the groups of the last login. Views run with the rights of their owners, who may be absent.
+/// A user and the user's groups at the last login. A view runs with its owner's rights, even if the owner is absent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PushedUser {
@@ -93,7 +93,7 @@ impl From<&Grant> for GrantMessage {
 }
 
 impl GrantMessage {
-    /// Converts the grant for the registry. `None` if this build does not know its right or its kind of object.
+    /// Converts the grant for the registry. `None` if this build does not know the grant's right or object kind.
     pub fn to_grant(&self) -> Option<Grant> {
         Some(Grant {
             right: Right::parse(&self.right)?.into(),
@@ -119,8 +119,8 @@ struct Caller<'a> {
 const CALLER_HEADER: &str = "libra-caller-bin";
 
 impl PushedState {
-    /// The header about the sender of a request. It only has groups with grants, because Spark limits the size of
-    /// headers.
+    /// The header that describes the sender of a request. The header lists only groups that have grants, because Spark
+    /// limits the size of headers.
     pub fn caller_header(&self, access: &StatementAccess) -> (HeaderName, HeaderValue) {
         let groups = access.groups.iter();
         let caller = Caller {
@@ -145,7 +145,7 @@ impl PushedState {
     }
 }
 
-/// The value of [`PushedRights::mode`] with which missing rights stop statements.
+/// If [`PushedRights::mode`] has this value, a missing right stops the statement.
 pub const RIGHTS_ON: &str = "ON";
 
 /// Knows the state that the plug-in must have. The method must not block.

@@ -1,5 +1,5 @@
-//! Poisons operation ids (names in the code also say *seal*). The user's statement for which an id was created can
-//! then never run. To poison an id, Libra itself runs a harmless statement with this id. This statement is the poison.
+//! Poisons operation ids (names in the code also say *seal*). To poison an id, Libra runs a harmless statement, the
+//! *poison*, with that id. Afterwards, the user's statement for which the id was created can never run.
 //!
 //! PURE. **Invariant:** the result of a poison differs from the result of any user's statement. Every client
 //! that attaches to a poisoned id recognizes the poison by the schema of the result.

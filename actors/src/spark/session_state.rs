@@ -17,7 +17,7 @@ use super::session::SparkSession;
 /// The id of a session follows, as JSON.
 const CHANGES_KEY: &str = "libra.session/";
 const OPEN_KEY: &str = "libra.session";
-/// How a plug-in answers that does not know [`OPEN_KEY`].
+/// Part of the error message from a plug-in that does not know [`OPEN_KEY`].
 const UNKNOWN_KEY: &str = "unknown key";
 /// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
@@ -47,9 +47,10 @@ struct Failed {
 }
 
 impl SparkSession {
-    /// Restores the state that the session had in another Spark session. From then on, the plug-in notes what changes.
-    /// `user` owns the views and functions. `is_clone` = the state is that of another session, which goes on. Returns the objects that could not be restored, with the reasons; `None` if
-    /// Spark has no plug-in that can do this.
+    /// Restores the state that the session had in another Spark session. From then on, the plug-in records changes.
+    /// `user` owns the views and functions. `is_clone` means that the state comes from another session, which stays
+    /// open. Returns the objects that could not be restored, with the reasons. Returns `None` if Spark has no plug-in
+    /// that can restore a state.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or the session is gone.
@@ -86,10 +87,9 @@ impl SparkSession {
         Ok(Some(failed.collect::<Vec<_>>().join("; ")))
     }
 
-    /// What has changed in the session after `known`, according to the plug-in. Only for sessions that were opened with
-    /// [`SparkSession::restore_state`].
-    /// `hand_over` = the session moves to another server, so the plug-in refuses further calls of clients. The next call
-    /// of this method without it takes that back.
+    /// Asks the plug-in what has changed in the session since the state `known`. The session must have been opened with
+    /// [`SparkSession::restore_state`]. Set `hand_over` if the session moves to another server. The plug-in then
+    /// refuses further calls from clients, until this method is called again with `hand_over` false.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or no longer has the session.
@@ -118,7 +118,7 @@ impl SparkSession {
             objects: changes.entries.into_iter().map(object_of).collect(),
             too_large: false,
         };
-        // The command with the change must fit into the log.
+        // The command that carries this change must fit into the registry's log.
         if change.encoded_len() as u64 > MAX_SESSION_STATE_BYTES {
             change.objects.clear();
             change.too_large = true;
@@ -135,7 +135,7 @@ impl SparkSession {
     }
 }
 
-/// The end of a statement that has succeeded, if Spark was lost before it reported what the statement has set.
+/// The error for a statement that has succeeded but whose changes to the session are unknown, because Spark was lost.
 pub fn unknown_changes(reason: &str) -> StatementError {
     let message = "Spark was lost before Libra knew what the statement has set";
     ErrorClass::OutcomeUnknown.error(format!("{message}: {reason}"))

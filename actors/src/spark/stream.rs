@@ -16,8 +16,8 @@ use super::error::{SparkError, SparkErrorKind};
 use super::seal::is_sealed;
 use super::session::SparkSession;
 
-/// How long a stream may be silent while Spark answers other calls, as a multiple of `idle_limit`. With the
-/// default `idle_limit`, this is longer than the two minutes after which Spark ends every stream.
+/// Limits how long a stream may be silent while Spark still answers other calls. The limit is this number times
+/// `idle_limit`. By default, the limit exceeds the two minutes after which Spark ends every stream.
 const MAX_IDLE_LIMITS: usize = 5;
 
 /// One response of an operation.
@@ -200,8 +200,8 @@ impl ResponseStream {
     }
 
     /// Returns an error for the schema of a poison (see [`super::seal`]). Until a poisoned id is released, Spark
-    /// returns the poison's result, which must never be taken for the statement's result. Also returns an error for a
-    /// schema that is nested so deeply that the code that reads stored results could not decode it.
+    /// returns the poison's result, which must never be taken for the statement's result. Also returns an error if the
+    /// schema is nested too deeply for the reader of stored results.
     fn check_schema(&mut self, response: &Response) -> Result<(), SparkError> {
         let Body::Schema(schema) = &response.body else {
             return Ok(());
@@ -254,8 +254,8 @@ impl IdleTimer {
         }
     }
 
-    /// Waits for `wait` to complete, as long as Spark answers other calls. The time already waited counts for the next
-    /// wait.
+    /// Waits for the future `wait`, as long as Spark answers other calls. If this call is cancelled, the elapsed time
+    /// carries over to the next call.
     async fn wait<T>(
         &mut self,
         session: &SparkSession,

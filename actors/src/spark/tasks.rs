@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use super::error::SparkErrorKind;
 use super::session::SparkSession;
 
-/// The key for which the plug-in returns the number of running tasks of each operation that has some, as JSON.
+/// For this key, the plug-in returns the number of running tasks per operation, as JSON. Operations without running
+/// tasks are left out.
 const TASKS_KEY: &str = "libra.tasks";
 
 impl SparkSession {

@@ -1,5 +1,5 @@
-//! Prepares a Spark server that has just started: its first statements, and the first session that it takes over from
-//! another server, would take seconds.
+//! Warms up a Spark server that has just started. Without a warm-up, the first statements would take seconds, and so
+//! would the first takeover of a session from another server.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +23,12 @@ const QUERIES: [&str; 3] = [
     "SHOW TABLES",
     "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part",
 ];
-/// Java compiles what has run often enough. So the state that is restored has many objects.
+/// Number of copies of each view and function in the restored state. The JVM compiles only code that has run often.
 const COPIES: usize = 25;
 const ROUNDS: usize = 3;
 
 impl Client {
-    /// Runs typical statements on the server, and restores a typical session there, in Spark sessions of its own.
+    /// Runs typical statements on the server, and restores a typical session there. Both use temporary Spark sessions.
     ///
     /// # Errors
     /// When Spark gives no answer, or refuses a statement.
@@ -76,7 +76,7 @@ async fn run(session: &SparkSession, statements: &[&str]) -> Result<(), SparkErr
     Ok(())
 }
 
-/// The object, and others like it with names of their own.
+/// Returns the object. For a view or a function, also returns copies under other names.
 fn copies(object: &SessionObject) -> Vec<SessionObject> {
     let has_name = matches!(object.kind.as_str(), "view" | "function");
     let copies = if has_name { COPIES } else { 0 };

@@ -13,8 +13,8 @@ use super::machine::{MAY_HAVE_WRITTEN, Stopped};
 /// What is known about an operation that Spark has cancelled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Evidence {
-    /// Whether Spark has sent a part of the result. If so, a statement that writes has already run to its end,
-    /// because Spark sends nothing of the result before that.
+    /// Whether Spark has sent a part of the result. If so, a statement that writes has already run to its end, because
+    /// Spark sends the result of a write only after the write has ended.
     pub(super) answered: bool,
     /// How the operation's Spark jobs ended, if known. A write commits its rows after its last job.
     pub(super) jobs: Option<Jobs>,

@@ -104,8 +104,8 @@ impl Runner {
         self.commit(finish, sealed).await
     }
 
-    /// What the statement has changed in its session. `None` if it certainly changes nothing there, or if nobody notes
-    /// the changes. The error says why Spark does not answer.
+    /// What the statement has changed in its session. `None` if the statement cannot change the session, or if no
+    /// plug-in records the changes. An error says why Spark did not report the changes.
     async fn session_changes(&self) -> Result<Option<SessionStateChange>, String> {
         if !may_change_session(&self.statement.code) {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Converts errors of Spark and the result store for the statement machine.
+//! Converts errors from Spark and from the result store into input for the statement machine.
 
 use crate::ports::StoreError;
 use crate::spark::{OperationState, SparkError, SparkErrorKind};
@@ -6,8 +6,8 @@ use crate::spark::{OperationState, SparkError, SparkErrorKind};
 use super::effect::{Effect, Evidence};
 use super::machine::{Failure, KnownStatus, Stopped};
 
-/// Converts an error of Spark for one operation. `stopped`: how far the operation had come, in case Spark has
-/// cancelled it.
+/// Converts Spark's error for one operation. If Spark has cancelled the operation, `stopped` says how far the operation
+/// had come.
 pub(super) fn failure_of(error: SparkError, stopped: Stopped) -> Failure {
     match error.kind {
         SparkErrorKind::Statement | SparkErrorKind::Conf { .. } => Failure::Statement(*error.error),

@@ -84,9 +84,9 @@ impl Runner {
     }
 }
 
-/// Returns the nodes that must not get the session; `None` if no node is left for it. Nodes that could not store
-/// the result must not get it. If any other node has a copy of the result, nodes without a copy must not get it
-/// either, because the node with the copy certainly has space.
+/// Returns the nodes that must not get the session, or `None` if no node is left. Nodes that could not store the result
+/// are always excluded. If one of the remaining nodes has a copy of the result, nodes without a copy are excluded too,
+/// because a node with a copy certainly has space.
 fn excluded_nodes(
     owner: u64,
     statement: &StatementRecord,

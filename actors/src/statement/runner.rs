@@ -140,8 +140,8 @@ impl Runner {
         };
         let results = Arc::clone(&self.ports.results);
         let opening = results.replicated_writer(self.job(), self.epoch, &copying);
-        // Whether to send the statement while the result file is still being opened: only if it was certainly
-        // not sent before.
+        // Send the statement while the result file is still being opened, but only if the statement was certainly not
+        // sent before.
         let at_once = self.fresh && !self.intents.borrow().any();
         // Boxed, because these futures are large, and this function's future would contain them more than once.
         let (mut opening, mut sending) = (opening, Box::pin(self.execute()));
@@ -208,8 +208,8 @@ impl Runner {
         JobId(self.statement.job)
     }
 
-    /// Runs the state machine until the runner ends. `sent`: if the operation was already sent, the future that
-    /// waits for Spark's answer.
+    /// Runs the state machine until the runner ends. If the operation was already sent, `sent` is the future that waits
+    /// for Spark's answer.
     async fn drive(
         &self,
         writer: &mut dyn ResultWriter,
@@ -231,8 +231,8 @@ impl Runner {
         let mut event = Event::Begin;
         let mut stop = pin!(self.stop());
         loop {
-            // While `sent` is set, the machine does not know yet that the operation was sent. So requests to stop the
-            // statement are passed on only afterwards. Otherwise, the machine would end the statement and leave the
+            // While `sent` is set, the machine does not know yet that the operation was sent. So the machine gets stop
+            // requests only after `sent` is cleared. Otherwise, the machine would end the statement and leave the
             // operation running.
             if sent.is_none() {
                 machine.set_intents(*self.intents.borrow());
@@ -269,8 +269,8 @@ impl Runner {
         }
     }
 
-    /// Whether tasks may still run, although Spark has ended the operation with `end`. After a success there are none, so
-    /// Spark is not asked.
+    /// Whether tasks may still run, although Spark has ended the operation with `end`. A successful operation leaves no
+    /// tasks, so Spark is not asked in that case.
     async fn leaves_tasks(&self, end: &End) -> bool {
         let operation = &self.statement.operation_id;
         *end != End::Succeeded && Box::pin(self.spark.may_have_tasks(operation)).await
@@ -413,8 +413,8 @@ impl Runner {
         }
     }
 
-    /// Converts an error of Spark for this operation. `answered`: whether Spark has already sent a part of its
-    /// result.
+    /// Converts Spark's error for this operation. `answered` is true if Spark has already sent a part of the
+    /// operation's result.
     async fn failure(&self, error: SparkError, answered: bool) -> Failure {
         let stopping = self.intents.borrow().any();
         let refused = error.kind == SparkErrorKind::Rejected;
@@ -490,7 +490,7 @@ impl Runner {
         let appended = tokio::select! {
             biased;
             appended = writer.append(&response.response_id, part) => appended,
-            // The client may read nothing for a long time. Do not wait for it once the statement is being
+            // The client may read nothing for a long time. Do not wait for the client once the statement is being
             // stopped.
             () = self.until_stopping(), if passes_rest => {
                 return complete.then_some(Event::Complete);

@@ -14,8 +14,8 @@ use super::runner::Runner;
 /// interrupt that arrives before its operation.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// When a write must stop, only its Spark jobs are cancelled during this time. If the write then still runs
-/// without a job, in the driver or the metastore, its thread is interrupted.
+/// To stop a write, Libra at first cancels only its Spark jobs. After this time, the write may still run outside a job,
+/// in the driver or the metastore. Then Libra interrupts the write's thread.
 const CANCEL_ONLY_JOBS_TIME: Duration = Duration::from_secs(10);
 /// If an operation still runs after this time, although Spark answers, Libra stops waiting for its end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! Watches a running operation that its client has sent itself.
+//! Watches a running operation that a Spark Connect client, and not Libra, has sent to Spark.
 //!
 //! Normally, the node that the client is connected to commits the end of the statement. The watcher handles the
 //! other cases: a client that reads slowly or not at all must not keep the slot, a streaming query continues
@@ -232,9 +232,9 @@ impl Watcher {
                 None
             }
             Some(OperationState::Unknown) if has_left && forwarded.reattachable => {
-                // The operation has never reached Spark, so the statement can end. But below feature level 10, the
-                // client could not send the operation again after this end. To check the level, propose an update that
-                // changes nothing: levels below 10 refuse it.
+                // The operation has never reached Spark, so the statement can end. But below feature level 10, ending
+                // the statement would keep the client from sending the operation again. To check the level, propose an
+                // update that changes nothing. Levels below 10 refuse such an update.
                 self.note(false, None).await.then(never_ran)
             }
             state => state.and_then(end_of),

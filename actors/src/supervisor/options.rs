@@ -21,7 +21,7 @@ pub struct NodeOptions {
     pub session: session::Options,
     /// Rules for restarting crashed actors.
     pub restart: RestartPolicy,
-    /// Lease configuration. `None` in a cluster of one node, which needs no leases. Either all nodes of a
-    /// cluster have leases or none has: a leader without them renews no leases.
+    /// Lease configuration. `None` in a single-node cluster, which needs no leases. All nodes of a cluster must use
+    /// leases, or no node may, because a leader without this configuration does not renew the other nodes' leases.
     pub lease: Option<lease::Setup>,
 }

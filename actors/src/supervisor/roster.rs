@@ -1,5 +1,5 @@
-//! Decides which of the node's main actors run: some always, the leader's actors only in a term that this node
-//! leads.
+//! Decides which of the node's main actors run. Some actors always run. The leader's actors run only during a term in
+//! which this node leads.
 //!
 //! PURE: no runtime and no clock.
 //!

@@ -102,8 +102,8 @@ impl Pool {
 /// Maximum number of pools that [`running_summary`] lists by name.
 const MAX_LISTED_POOLS: usize = 5;
 
-/// Summarizes the running statements: `10 run: 6 of pool etl, 4 of reports; the longest for 12 min`. Contains only
-/// numbers and names of pools, so every user may see it. `None` if no statement runs.
+/// Summarizes the running statements: `10 run: 6 of pool etl, 4 of reports; the longest for 12 min`. The summary
+/// contains only numbers and pool names, so every user may see it. `None` if no statement runs.
 pub fn running_summary(pools: &[Pool], now_ms: u64) -> Option<String> {
     let mut busy: Vec<&Pool> = pools.iter().filter(|pool| pool.running > 0).collect();
     busy.sort_by_key(|pool| (Reverse(pool.running), &pool.name));

@@ -99,8 +99,8 @@ impl<'de> Visitor<'de> for Changes {
     }
 }
 
-/// Converts a JSON value to the text that a configuration file would have; `None` for null. Values that are neither
-/// numbers nor text are rejected later, by the check of the setting.
+/// Converts a JSON value to the text that a configuration file would have; `None` for null. If the value is neither a
+/// number nor a string, the setting's check rejects it later.
 fn text_of(value: Value) -> Option<String> {
     match value {
         Value::Null => None,

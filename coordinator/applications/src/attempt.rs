@@ -21,8 +21,8 @@ use super::command::{Order, properties};
 use super::decide::{Exit, PROCESS, Process};
 use super::{manager, spark_log};
 
-/// Shell script that runs a program, and kills the program when the coordinator ends. The script notices the end
-/// because its standard input is then closed.
+/// Shell script that runs a program, and kills the program when the coordinator ends. The coordinator's end closes the
+/// script's standard input, and the script notices that.
 const GUARDED: &str = r#"exec 3<&0
 "$@" </dev/null 3<&- &
 child=$!
@@ -32,7 +32,7 @@ wait "$child"
 status=$?
 kill "$reader" 2>/dev/null
 exit "$status""#;
-/// Environment variables that a driver inherits from the coordinator. It inherits no other variables, because these
+/// Environment variables that a driver inherits from the coordinator. Other variables are not passed on, because they
 /// may contain secrets.
 const INHERITED: &str = "PATH HOME USER LOGNAME LANG TZ TMPDIR JAVA_HOME";
 /// Prefixes of the names of further environment variables that a driver inherits.
@@ -49,8 +49,8 @@ pub(super) struct Attempt {
     /// Standard input of the process. Dropping it ends a spark-submit that is not the driver itself.
     _input: Option<ChildStdin>,
     log: PathBuf,
-    /// Last time at which the driver still waited for a resource, or had already reported. At first, the start of the
-    /// process. [`Process::unreported`] is the time since then.
+    /// The start of the process, or the last check at which the driver was waiting for a resource or had already
+    /// reported. [`Process::unreported`] is the time since then.
     unblocked_since: Instant,
 }
 
@@ -98,8 +98,8 @@ impl Attempt {
         })
     }
 
-    /// Updates the state of the process, and returns it. `has_reported`: the driver has reported, and the registry has
-    /// accepted it as the application's driver.
+    /// Updates and returns the state of the process. `has_reported` is true if the driver has reported and the registry
+    /// has accepted it as the application's driver.
     pub(super) fn observe(&mut self, launch: &Launch, has_reported: bool) -> Process {
         let status = self.child.try_wait().ok().flatten();
         let manager = manager::of(launch);
@@ -162,7 +162,7 @@ pub fn inherited_environment() -> BTreeMap<String, String> {
     let mut inherited: BTreeMap<_, _> = std::env::vars()
         .filter(|(name, _)| is_inherited(name))
         .collect();
-    // Without this variable, Java cannot open files whose names are not ASCII. In a service, it is usually not set.
+    // Without `LC_CTYPE`, Java cannot open files with non-ASCII names. A system service usually lacks this variable.
     inherited
         .entry("LC_CTYPE".to_owned())
         .or_insert_with(|| "C.UTF-8".to_owned());
@@ -179,8 +179,8 @@ fn new_private_file(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Kills a driver on this machine, even if it was launched before this node restarted. Returns false if the driver
-/// does not run. Its command line contains the text `application`.
+/// Kills a driver on this machine, even if it was launched before this node restarted. Returns false if the driver does
+/// not run. A process counts as the driver only if its command line contains the text `application`.
 pub fn kill_driver(process_id: u32, application: &str) -> bool {
     let command = fs::read(format!("/proc/{process_id}/cmdline")).unwrap_or_default();
     // Another process may have this id by now.

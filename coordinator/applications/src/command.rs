@@ -15,7 +15,7 @@ use super::manager::{self, Conf};
 /// The environment variable with the secret that proves that Libra has launched the driver. A Standalone cluster
 /// passes a variable to the driver only if its name starts with `SPARK_`.
 const SECRET: &str = "SPARK_LIBRA_SECRET";
-/// The environment variable with the CAs of coordinators that have TLS, in PEM form.
+/// The environment variable with the CAs, in PEM form, that a driver trusts when it connects to coordinators over TLS.
 const CERTIFICATES: &str = "SPARK_LIBRA_CA";
 const CLASS: &str = "org.libra.spark.Application";
 const JAVA_OPTIONS: &str = "spark.driver.extraJavaOptions";
@@ -32,7 +32,7 @@ pub(super) struct Order<'a> {
     pub(super) config: &'a Config,
     pub(super) application: &'a ApplicationRecord,
     pub(super) secret: &'a str,
-    /// Trusted CAs in PEM form; empty = those of Java.
+    /// Trusted CAs in PEM form. If this is empty, the driver trusts Java's default CAs.
     pub(super) certificates: &'a str,
     /// REST URLs of the coordinators.
     pub(super) coordinators: &'a [String],
@@ -101,8 +101,8 @@ impl Order<'_> {
     }
 }
 
-/// Environment variables that a driver needs to reach the coordinators. `certificates` are trusted CAs in PEM form; empty =
-/// those of Java.
+/// Environment variables that a driver needs to reach the coordinators. `certificates` are the trusted CAs in PEM form.
+/// If `certificates` is empty, the driver trusts Java's default CAs.
 pub fn driver_environment<'a>(
     secret: &'a str,
     certificates: &'a str,
@@ -132,7 +132,7 @@ pub(super) fn kill(launch: &Launch, submission: &str, settings: &Path) -> Vec<St
     }
 }
 
-/// Characters that a URL's path contains unencoded.
+/// Characters that need no percent-encoding in a URL's path.
 const PLAIN: AsciiSet = NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')

@@ -9,17 +9,17 @@ use libra_service::waits_for;
 
 use super::manager::{Conf, Progress};
 
-/// Maximum number of spark-submit processes on a node. Those that are themselves drivers do not count.
+/// Maximum number of spark-submit processes on a node. A process that is itself a driver does not count.
 const MAX_SUBMITS: usize = 8;
 /// An application fails when this many of its drivers have died before they could run statements.
 const MAX_FAILURES: u32 = 10;
-/// For a driver whose launching node has stopped or restarted: if the driver has not reported to any node this long
-/// after its launch, the application is launched again.
+/// An application is launched again if its driver has not reported to any node this long after the launch. The timeout
+/// applies only if the launching node has stopped or restarted.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// After a driver has got its resources, it must start and report within this time.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(180);
-/// For a driver whose launching node has stopped or restarted: if the driver has reported, but is not ready yet, it
-/// counts as dead this long after its last report. Live drivers report every 2 s.
+/// A driver that has reported but is not ready yet counts as dead after this time without a report. The limit applies
+/// only if the launching node has stopped or restarted. Live drivers report every 2 s.
 const MAX_SILENCE: Duration = Duration::from_secs(30);
 /// A driver counts as dead when its port has refused connections for this long.
 const MAX_REFUSED: Duration = Duration::from_secs(1);
@@ -39,8 +39,8 @@ pub(super) const PROCESS: &str = "process ";
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     pub(super) now_ms: u64,
-    /// Whether this node looks after the application: it owns the session, or leads the cluster if there is no
-    /// session.
+    /// Whether this node looks after the application. The keeper is the session's owner, or the leader if the
+    /// application has no session.
     pub(super) is_keeper: bool,
     /// Whether `spark.launch.master` is set on this node.
     pub(super) has_master: bool,
@@ -52,7 +52,7 @@ pub(super) struct Observed {
     pub(super) is_launcher_up: bool,
     /// This node's spark-submit for the application, if it runs one.
     pub(super) process: Option<Process>,
-    /// Number of other spark-submit processes on this node. Those that are themselves drivers do not count.
+    /// Number of other spark-submit processes on this node. A process that is itself a driver does not count.
     pub(super) other_submits: usize,
     /// How long the driver's port has refused connections; `None` = it does not refuse them.
     pub(super) refused: Option<Duration>,
@@ -240,7 +240,7 @@ fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
             (false, false) => None,
         };
     }
-    // Whether no driver is known. A driver that reports only now is not admitted, and ends by itself.
+    // True if no driver is known. If a driver reports this late, it is not admitted and ends by itself.
     let was_never_seen = application.driver.is_none() && submission.is_empty();
     let is_launcher_elsewhere = !observed.is_launcher && observed.is_launcher_up;
     let is_launcher_killing = is_launcher_elsewhere && age < SUBMISSION_TIMEOUT + KILL_TIMEOUT;
@@ -283,9 +283,9 @@ fn recorded_submission(application: &ApplicationRecord) -> &str {
     launch.map_or("", |launch| launch.submission.as_str())
 }
 
-/// Decides how many standby applications to launch and which to end, so that there are `wanted` ones with the settings
-/// `conf`. Returns the applications that must end, and the number of missing ones. While the application of a session
-/// waits for resources, no standby applications are wanted.
+/// Decides how many standby applications to launch and which to end. The goal is `wanted` standby applications with the
+/// settings `conf`, or none while a session's application waits for resources. Returns the applications that must end,
+/// and the number of applications to launch.
 pub(super) fn standby<'a>(
     applications: &[&'a ApplicationRecord],
     conf: &Conf,

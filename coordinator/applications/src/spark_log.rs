@@ -12,7 +12,7 @@ pub(super) fn last_after<'a>(log: &'a str, mark: &str) -> Option<&'a str> {
 /// The best explanation of a failure in Spark's log; empty if the log is empty.
 pub(super) fn reason(log: &str) -> String {
     const STATE: &str = "State of driver";
-    // Texts that Spark's log contains directly before an explanation. The one before the best explanation comes first.
+    // In Spark's log, an explanation follows each of these marks. The marks of better explanations come first.
     const MARKS: [&str; 6] = [
         "Caused by: ",
         "Exception in thread \"main\" ",

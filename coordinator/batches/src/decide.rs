@@ -12,46 +12,46 @@ use libra_proto::types::{BatchId, JobId};
 
 use super::target::DriverState;
 
-/// If no driver has asked for admission this long after a launch by another node, the batch is launched again. Until
-/// then, a driver may be on its way whose submission the other node could not record.
+/// If another node has launched a batch and no driver asks for admission within this time, the batch is launched again.
+/// The wait is needed because that node may have submitted a driver without being able to record the submission.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// A driver that runs must ask for admission within this time.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Maximum number of launches of a batch whose drivers end before they are admitted.
+/// Maximum number of launches for a batch. A launch is repeated if its driver ends before it is admitted.
 const MAX_LAUNCHES: u32 = 10;
 /// After this time without a report, the cluster manager is asked whether the admitted driver still runs.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(20);
-/// A driver whose process was killed has this long to be replaced on its machine, and to report again.
+/// If a driver's process is killed, a new process on the same machine has this long to take over and report.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
-/// An admitted driver counts as lost after this time without a report, if nobody can say whether it runs.
+/// If a driver's state is unknown, the admitted driver counts as lost after this time without a report.
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
-/// A silent driver whose batch was cancelled is killed after this time.
+/// If a batch must stop, its driver is killed after this time without a report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the leader observes of the driver of a batch, besides the registry's record.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
     pub(crate) now_ms: u64,
-    /// Whether this process has launched the driver and has not finished that: it still submits it, and repeats that
-    /// until the cluster manager answers.
+    /// Whether this process is still submitting the driver. The submission is repeated until the cluster manager
+    /// answers.
     pub(crate) is_submitting: bool,
     /// Whether this process has made the latest launch.
     pub(crate) is_own_launch: bool,
-    /// What the cluster manager has said of the driver last, if it was asked.
+    /// The driver's state in the cluster manager's latest answer, if there is an answer.
     pub(crate) driver: Option<DriverState>,
-    /// Whether the cluster manager was asked since the driver's last report, and that question has ended. It can have
-    /// ended without an answer.
+    /// Whether a request for the driver's state was sent to the cluster manager after the driver's last report, and has
+    /// finished. A request that got no answer counts too.
     pub(crate) was_asked: bool,
     /// For how long the cluster manager has said that the driver runs.
     pub(crate) runs_for: Duration,
-    /// Time since the driver's last report or its admission, or since this node has begun to lead the cluster.
+    /// Time since the driver's last report, its admission, or this node's election as leader, whichever is latest.
     pub(crate) silence: Duration,
 }
 
-/// The next step for a batch whose driver is launched or runs.
+/// The next step for a batch whose driver is starting or running.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Act {
-    /// Launch a new driver, because the last one has ended without being admitted, or nobody knows of it.
+    /// Launch a new driver, because the previous driver ended before its admission, or its submission was not recorded.
     Launch,
     /// Write to the registry what the driver waits for.
     RecordWait(&'static str),
@@ -59,7 +59,7 @@ pub(crate) enum Act {
     Kill,
     /// End the batch. Its program has never run.
     Fail(String),
-    /// End the batch. Its program has run, and nobody knows how far.
+    /// End the batch. Its program has started, but nobody knows how far the program got.
     Lose(String),
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn needs_state(batch: &BatchRecord, observed: &Observed) -> bool {
     has_submission(batch) && (batch.state() == BatchState::Starting || is_silent)
 }
 
-/// Whether the cluster manager can be asked about the driver: the registry has the driver's name there.
+/// Whether the registry has the driver's submission id, which is needed to ask the cluster manager about the driver.
 fn has_submission(batch: &BatchRecord) -> bool {
     launch_of(batch).is_some_and(|launch| !launch.submission.is_empty())
 }
@@ -117,7 +117,7 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
 }
 
 fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
-    // Silence alone does not show that the driver is gone. An earlier answer of the cluster manager does not either.
+    // Neither silence nor an old answer from the cluster manager proves that the driver is gone.
     if has_submission(batch) && !observed.was_asked {
         return None;
     }
@@ -140,10 +140,10 @@ fn launch_of(batch: &BatchRecord) -> Option<&BatchLaunch> {
     batch.launch.as_ref()
 }
 
-/// Chooses the queued batches that get a driver now. Pools share the drivers as they share the slots of Spark.
+/// Chooses the queued batches that get a driver now. Pools share the drivers in the same way as Spark's slots.
 ///
-/// `live` are all batches that have not ended, in the order of their acceptance. `submitting` are those that this process
-/// launches at the moment, so some of them are still queued in the registry. `pools` has the share of each pool.
+/// `live` has all batches that have not ended, in order of acceptance. `submitting` has the batches that this process
+/// is launching; the registry still shows some of them as queued. `pools` has the share of each pool.
 pub(crate) fn next_launches<'a>(
     live: impl Iterator<Item = &'a BatchRecord>,
     submitting: &BTreeSet<BatchId>,
@@ -165,7 +165,7 @@ pub(crate) fn next_launches<'a>(
             // The registry does not count it yet.
             free = free.saturating_sub(u32::from(is_queued));
         } else if contender.candidates.len() < free as usize {
-            // The oldest batch of a pool is always the next one, so both are the same.
+            // A pool's next batch is always its oldest batch, so `job` and `oldest` are the same.
             let job = JobId(batch.batch);
             contender.candidates.push(Candidate { job, oldest: job });
         }
@@ -175,17 +175,17 @@ pub(crate) fn next_launches<'a>(
     granted.map(|job| BatchId(job.0)).collect()
 }
 
-/// How many drivers can run at once and still leave room for an executor. Without one, each program would wait for ever
-/// for the memory of the others. `None` if no machine is known.
+/// How many drivers can run at once and still leave room for an executor. Without that room, each program would wait
+/// forever for memory that the other programs hold. `None` if no machine is known.
 ///
-/// `machines` has the memory of each machine, and `largest` is the memory of the largest driver or executor, both in MiB.
+/// `machines` has each machine's memory in MiB. `largest` is the memory of the largest driver or executor in MiB.
 pub(crate) fn max_drivers(machines: &[u64], largest: u64) -> Option<u64> {
     let processes: u64 = machines.iter().map(|memory| memory / largest.max(1)).sum();
     // One program may need no executor.
     (!machines.is_empty()).then(|| processes.saturating_sub(1).max(1))
 }
 
-/// A pool that was deleted meanwhile has the share of a new one.
+/// Returns a pool's share. A pool that has been deleted gets the default share of a new pool.
 fn share_of(pools: &BTreeMap<String, PoolShare>, name: &str) -> PoolShare {
     pools.get(name).copied().unwrap_or(PoolShare {
         weight: 1,

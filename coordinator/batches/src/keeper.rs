@@ -28,10 +28,10 @@ const LAUNCH_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_SUBMISSIONS: usize = 64;
 /// The cluster manager is asked about at most this many drivers at the same time.
 const MAX_QUESTIONS: usize = 16;
-/// Minimum time between two questions about the same driver. The older the launch, the longer the time.
+/// Minimum time between two questions about the same driver. The interval grows with the age of the launch.
 const MIN_QUESTION_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_QUESTION_INTERVAL: Duration = Duration::from_secs(60);
-/// Minimum time between two questions about the machines of the cluster, and the time limit of one.
+/// Minimum time between two questions about the cluster's machines, and the timeout of each question.
 const MACHINES_INTERVAL: Duration = Duration::from_secs(10);
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
 /// Spark's settings for the memory of a program's processes, and their default in MiB.
@@ -71,7 +71,7 @@ pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentit
 
 struct Keeper {
     launcher: Arc<Launcher>,
-    /// When this node has begun to lead the cluster; `None` if it does not.
+    /// When this node became the leader; `None` if it is not the leader.
     leads_since: Option<Instant>,
     /// What this process knows of the drivers of unfinished batches.
     drivers: BTreeMap<BatchId, Watched>,
@@ -82,7 +82,7 @@ struct Keeper {
 
 #[derive(Default)]
 struct Watched {
-    /// Submits the driver. It is not aborted: only this task knows a driver that it has just submitted.
+    /// The task that submits the driver. The task is never aborted, because only it knows a newly submitted driver.
     submission: Option<JoinHandle<()>>,
     question: Option<AbortOnDropHandle<Option<DriverState>>>,
     asked_at: Option<Instant>,
@@ -170,7 +170,7 @@ impl Keeper {
         max.is_none_or(|max| batches.len() as u64 <= max)
     }
 
-    /// Launches queued batches as far as drivers are free.
+    /// Launches as many queued batches as the limits on drivers allow.
     fn launch_next(&mut self) {
         let submitting: BTreeSet<BatchId> = self
             .drivers
@@ -239,8 +239,8 @@ impl Keeper {
         }
     }
 
-    /// Drops what is known of the drivers of ended batches. Kills those that were submitted in vain: they would only wait
-    /// for resources, and then end by themselves.
+    /// Forgets the drivers of ended batches. Kills the drivers that were submitted but never admitted, because they
+    /// would only wait for resources and then end by themselves.
     fn forget_ended(&mut self, launched: &[Arc<BatchRecord>]) {
         let live: BTreeSet<BatchId> = launched.iter().map(|it| BatchId(it.batch)).collect();
         let ended = self.drivers.extract_if(.., |id, driver| {
@@ -286,7 +286,7 @@ impl Keeper {
         }
     }
 
-    /// Asks the cluster manager about a driver. Returns false if that was done a short time ago.
+    /// Asks the cluster manager about a driver. Returns false if the previous question is recent or still open.
     fn ask(&mut self, batch: &BatchRecord, observed: &Observed) -> bool {
         let launch = batch.launch.clone().unwrap_or_default();
         let age = Duration::from_millis(observed.now_ms.saturating_sub(launch.at_ms));
@@ -353,7 +353,7 @@ fn forget(launcher: &Arc<Launcher>, batch: &BatchRecord) {
     }
 }
 
-/// The cluster manager's id of the latest driver; `None` if it has given none.
+/// The id that the cluster manager has given to the latest driver; `None` if there is no id.
 fn submission_of(batch: &BatchRecord) -> Option<String> {
     let launch = batch.launch.as_ref()?;
     Some(launch.submission.clone()).filter(|it| !it.is_empty())

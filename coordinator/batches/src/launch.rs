@@ -20,7 +20,7 @@ use super::target::{Order, SubmitError, Target};
 /// Pause before a submission is repeated. It doubles up to the maximum.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(15);
-/// So many bytes of the secret's hash are in the tag of a launch. They say nothing about the secret.
+/// Number of bytes of the secret's hash that a launch's tag contains. These bytes reveal nothing about the secret.
 const TAG_BYTES: usize = 4;
 
 /// Everything that launches need. All launches of this process share it.
@@ -123,7 +123,7 @@ impl Launcher {
         }
     }
 
-    /// Whether the batch still needs the driver of this launch, or has got it.
+    /// Whether the batch still waits for the driver of this launch, or already has an admitted driver.
     fn is_needed(&self, batch: &BatchRecord, launch: &BatchLaunch) -> bool {
         let id = BatchId(batch.batch);
         let latest = self.registry.view(|registry| registry.batch(id).cloned());

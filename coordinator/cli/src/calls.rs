@@ -13,9 +13,9 @@ use super::credential::Credential;
 use super::report::innermost;
 use super::rest;
 
-/// How long requests are retried after the first error, while the connection is broken or the cluster has no leader.
+/// How long a request is retried after its first error. A broken connection or a missing leader causes retries.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Delay between retries without a `Retry-After` header.
+/// Delay before a retry if the response has no `Retry-After` header.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// Maximum delay that a `Retry-After` header can set.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -77,8 +77,8 @@ impl Calls {
         Self::with_timeout(url, credential, agent, user, Some(READ_TIMEOUT))
     }
 
-    /// Like [`Self::new`], for requests whose bodies take long. They have no read timeout, because reqwest also counts the
-    /// time in which the body is sent. If the coordinator's machine vanishes, TCP notices it within about a minute.
+    /// Like [`Self::new`], for requests whose bodies take long to send. These requests have no read timeout, because
+    /// reqwest counts the sending time too. If the coordinator's machine vanishes, TCP notices within about a minute.
     pub(crate) fn for_uploads(
         url: &str,
         credential: &Credential,
@@ -185,8 +185,8 @@ impl Calls {
     }
 }
 
-/// Whether a retry may succeed, because `status` means that there is no leader, or that a proxy does not reach a
-/// coordinator that is being restarted.
+/// Whether a retry may succeed. That is the case if `status` means that there is no leader, or that a proxy cannot
+/// reach a restarting coordinator.
 fn is_transient(status: StatusCode) -> bool {
     matches!(
         status,

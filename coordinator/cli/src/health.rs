@@ -61,7 +61,7 @@ pub(super) async fn health(arguments: HealthArguments) -> Result<(), Failure> {
     let status = check(&url, &credential, arguments.probe, timeout)
         .await
         .map_err(|e| Failure::new(EXIT_FAILED, &e))?;
-    // Only the exit code matters: an error is ignored if standard output is closed.
+    // A write error is ignored: standard output may be closed, and only the exit code matters.
     let _ = writeln!(io::stdout(), "{status}");
     Ok(())
 }

@@ -54,7 +54,7 @@ pub(crate) fn innermost(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), innermost)
 }
 
-/// The error and its sources, joined by colons. A source is left out if the text before already ends with it.
+/// Joins the error and its sources with colons. Skips a source if the text so far already ends with its message.
 fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

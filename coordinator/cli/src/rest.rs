@@ -66,8 +66,8 @@ pub(super) fn client(
     Ok(client)
 }
 
-/// An HTTP client for the server at `url`. For plain HTTP it does not load the machine's certificates, because that
-/// fails in a small container that has none.
+/// An HTTP client for the server at `url`. For plain HTTP, the client does not load the machine's certificates, because
+/// loading fails in a small container without certificates.
 pub fn http_client(url: &str) -> reqwest::ClientBuilder {
     let client = reqwest::Client::builder();
     let scheme = url.split(':').next().unwrap_or_default();

@@ -30,7 +30,7 @@ pub(crate) fn lifetime(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| format!("allowed: {ALLOWED_DURATIONS}, or a day in the future"))
 }
 
-/// Parses a duration, or a point in time, which `from_now(now_ms, point_ms)` converts to a duration in ms.
+/// Parses a duration or a point in time. `from_now(now_ms, point_ms)` converts a point in time to a duration in ms.
 fn between<Z: TimeZone>(
     text: &str,
     now: &DateTime<Z>,

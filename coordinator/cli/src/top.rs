@@ -26,7 +26,7 @@ use super::rest::{self, ShowError, get};
 
 /// Timeout of each request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of sessions that are shown, and of statements in each state. More would not fit on a screen.
+/// Maximum number of sessions shown, and of statements shown for each state. More would not fit on a screen.
 const MAX_ROWS: usize = 200;
 
 #[derive(Debug, Clone, Serialize)]
@@ -97,7 +97,7 @@ impl Printable for Overview {
         // The busiest sessions first.
         let mut sessions: Vec<&Session> = self.sessions.iter().collect();
         sessions.sort_by_key(|it| Reverse((it.statements.running, it.statements.queued)));
-        // By pool, in the order in which the statements start.
+        // Sorts the queued statements by pool, then in the order in which they will start.
         let mut queued: Vec<&Statement> = self.queued.iter().collect();
         queued.sort_by_key(|it| (&it.pool, it.waiting_for.as_ref().map(|it| it.ahead)));
         let page = Page::default()

@@ -57,7 +57,7 @@ impl FromStr for RestUrl {
         if !url.has_host() || !is_plain || place.contains(char::is_whitespace) {
             return Err(allowed());
         }
-        // `Url` returns no port if the port is the default of the scheme (80). So the text is checked for this port.
+        // `Url` hides a port that is the scheme's default (80), so look for that port in the text.
         let host = place.split('/').next().unwrap_or_default();
         let has_port = url.port().is_some() || host.ends_with(":80");
         let place = match place.split_once('/') {

@@ -23,7 +23,7 @@ pub(super) struct Assignment {
 }
 
 impl Assignment {
-    /// Returns the assignment for `value`, which is nested in this assignment's value.
+    /// Returns the assignment for `value`, a nested part of this assignment's value.
     fn below(&self, path: String, value: Value) -> Self {
         Self {
             path,

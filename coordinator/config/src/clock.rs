@@ -10,8 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use nix::time::{ClockId, clock_gettime};
 use parking_lot::Mutex;
 
-/// While the registry's time is ahead of this node's clock, the registry's time advances by one sixteenth more slowly
-/// than real time.
+/// While the registry's time is ahead of this node's clock, the registry's time advances at 15/16 of real speed.
 const SLOWDOWN: u32 = 16;
 
 /// The current time in milliseconds since the Unix epoch. 0 if the clock shows a time before the epoch.
@@ -38,8 +37,8 @@ pub fn uptime_ms() -> u64 {
 #[derive(Debug)]
 pub struct CommandClock(Mutex<LastSeen>);
 
-/// A time of the registry, and when this node saw it. From both, the node estimates the registry's present time. When
-/// the node sees a registry time that is later than the estimate, it stores this time instead.
+/// A registry time, and the moment when this node saw it. The node estimates the current registry time from these two
+/// values. If the node sees a registry time that is later than the estimate, the later time replaces the stored time.
 #[derive(Debug, Clone, Copy)]
 struct LastSeen {
     registry_ms: u64,

@@ -24,8 +24,8 @@ pub fn keep_new_files_private() {
     let _ = ORIGINAL_UMASK.set(before);
 }
 
-/// The umask that this process had before [`keep_new_files_private`], in octal. Child processes need it if their files
-/// are not private, such as Spark's tables.
+/// The umask that this process had before [`keep_new_files_private`], in octal. Child processes need this umask to
+/// write files that others may read, such as Spark's tables.
 pub fn original_umask() -> String {
     let before = ORIGINAL_UMASK
         .get()
@@ -33,7 +33,7 @@ pub fn original_umask() -> String {
     format!("{before:03o}")
 }
 
-/// Removes other users' permissions from the folder and its contents, because older versions of Libra granted them.
+/// Removes other users' permissions from the folder and its contents. Older versions of Libra granted such permissions.
 pub fn restrict_access(folder: &Path) {
     let closed = fs::metadata(folder).and_then(|metadata| {
         if metadata.mode() & STICKY_BIT != 0 {

@@ -22,7 +22,7 @@ use super::settings::{AuditedSql, Authentication, Config, LogFormat, Node, RIGHT
 #[derive(Clone, Copy)]
 pub(super) enum Bind {
     One(fn(&mut Config, &str) -> Result<(), Allowed>),
-    /// An address of a port. The function returns the map for the address.
+    /// An address of a port. The function returns the map in which the address is stored.
     Address(Port, fn(&mut Node) -> &mut BTreeMap<Port, Address>),
     /// A list. The function is called once, with all items.
     List(fn(&mut Config, &[String]) -> Result<(), Allowed>),
@@ -100,13 +100,13 @@ fn flag(value: &str) -> Result<bool, Allowed> {
     word(value, &[("true", true), ("false", false)])
 }
 
-/// Parses a part of a limit, and returns it in thousandths.
+/// Parses a share of a limit, such as `0.5`, and returns the share in thousandths.
 fn share(value: &str) -> Result<u16, Allowed> {
     let share = ratio(value).ok().filter(|share| *share > 0);
     share.ok_or_else(|| "a number from 0.001 to 1, such as 0.5".to_owned())
 }
 
-/// In YAML, `on` and `off` can also mean `true` and `false`.
+/// Parses a rights mode. Also accepts `true` and `false`, which YAML treats as synonyms of `on` and `off`.
 fn rights_mode(value: &str) -> Result<RightsMode, Allowed> {
     let yaml = [("true", RightsMode::On), ("false", RightsMode::Off)];
     word(value, &yaml).or_else(|_| word(value, &RIGHTS_MODES))
@@ -155,7 +155,7 @@ fn launch_key(key: &str) -> Result<String, Allowed> {
 /// show.
 pub const REDACTION_KEY: &str = "spark.redaction.regex";
 
-/// Path of the key for Spark's own settings, which are a map. Their names are kept as written.
+/// Path of the key whose value is the map of Spark's own settings. The names of these settings are kept as written.
 pub(super) const SPARK_CONFIG: &str = "spark.config";
 
 const MAX_COUNT: u32 = 1_000_000_000;

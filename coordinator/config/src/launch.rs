@@ -90,8 +90,8 @@ impl Launch {
         }
     }
 
-    /// Whether the programs of batches run on the leader's machine, where they can read its files. YARN starts no process
-    /// without a Spark application, so there the program runs beside the leader and uses YARN for its executors.
+    /// Whether the programs of batches run on the leader's machine, where they can read the leader's files. On YARN
+    /// they do, because YARN starts no process without a Spark application. Only their executors run in YARN.
     pub fn runs_batches_on_coordinator(&self) -> bool {
         let has_own_drivers = matches!(
             self.manager(),
@@ -120,11 +120,11 @@ fn local_cluster(master: &str) -> Option<Manager> {
     is_valid.then_some(Manager::LocalCluster)
 }
 
-/// Spark settings with which a statement stops soon after it was cancelled, or has exceeded a limit of its pool.
+/// Spark settings that make a statement stop soon after it was cancelled or has exceeded a limit of its pool.
 ///
-/// Spark reports what a running task has read only with its heartbeat. All other settings end the executors of tasks that
-/// ignore a cancellation, let the remaining tasks of these executors run again, and keep the application alive. In local
-/// mode, those have no effect.
+/// The first setting shortens the heartbeat interval, because only heartbeats report what a running task has read. The
+/// other settings end an executor whose task ignores a cancellation, let the executor's remaining tasks run again, and
+/// keep the application alive. These other settings have no effect in local mode.
 pub const STOP_SETTINGS: [(&str, &str); 8] = [
     ("spark.executor.heartbeatInterval", "2s"),
     ("spark.task.reaper.enabled", "true"),
@@ -153,7 +153,7 @@ const OWN_KEYS: [&str; 12] = [
 ];
 
 /// Spark settings that can make spark-submit read files or run code on Libra's machine, which has secrets of other
-/// users. They are only for batches, whose programs can do this anyway.
+/// users. Only batches may use these settings, because a batch's program can read files and run code anyway.
 const FILE_KEYS: [&str; 7] = [
     "spark.files",
     "spark.archives",
@@ -188,7 +188,8 @@ impl Launch {
         self.refusal_by_operator(key)
     }
 
-    /// Like [`Self::refusal`], for batches. Their `spark-submit` runs where the program runs, and the driver can run Python.
+    /// Like [`Self::refusal`], but for batches. A batch may set more keys, because its `spark-submit` runs on the same
+    /// machine as its program, and its driver can run Python.
     pub fn refusal_for_batch(&self, key: &str) -> Option<String> {
         if is_own_key(key) {
             return Some("no value, because Libra sets this key".to_owned());
@@ -203,8 +204,8 @@ impl Launch {
         ))
     }
 
-    /// Returns all settings of an application. `defaults` are the settings in `spark.config`, `own` those of the
-    /// session, which override all others.
+    /// Returns all settings of an application. `defaults` are the settings in `spark.config`. `own` are the session's
+    /// settings, which override all others.
     pub fn conf_of_application(
         &self,
         defaults: &BTreeMap<String, String>,

@@ -45,9 +45,9 @@ pub fn has_dynamic_allocation(conf: &Conf) -> bool {
 }
 
 impl Launch {
-    /// Finds the settings in `requested` that exceed the limits. Returns the key of each, with a description of what
-    /// is allowed. `requested` are the session's own settings, `app_conf` all settings of its application, including
-    /// the requested ones.
+    /// Finds the settings in `requested` that exceed the limits. Returns the key of each, with a description of what is
+    /// allowed. `requested` has the session's own settings. `app_conf` has all settings of the session's application,
+    /// including the requested ones.
     pub fn settings_above_limits(
         &self,
         requested: &Conf,
@@ -145,8 +145,8 @@ impl Launch {
         above
     }
 
-    /// Finds requested settings that give a driver or executor memory outside its heap, if this memory and the heap
-    /// together exceed the limit for the heap. Settings that have a limit of their own are not counted.
+    /// Finds requested settings that add memory outside the heap of a driver or executor, and so exceed a limit. The
+    /// heap's limit applies to the sum of the heap and this extra memory. Settings with their own limit do not count.
     fn memory_above_limits(&self, requested: &Conf, app_conf: &Conf) -> Conf {
         let mut above = Conf::new();
         for (heap, others) in MEMORY {

@@ -16,7 +16,7 @@ use super::{allocation, validate, yaml};
 const DEFAULT_FILE: &str = "application.yml";
 /// Maximum size of the configuration file, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// `LIBRA_*` variables that other parts of Libra read. They are no settings, but cause no warning.
+/// `LIBRA_*` variables that other parts of Libra read. These variables are not settings, but they cause no warning.
 const OTHER_VARIABLES: [&str; 8] = [
     "LIBRA_ADMIN_ENDPOINT",
     "LIBRA_CA",
@@ -40,7 +40,7 @@ pub struct LoadOptions {
     /// Environment variables: name and value. Those named `LIBRA_*` are settings, unless their value is empty.
     /// Placeholders can use all variables.
     pub env: Vec<(String, String)>,
-    /// Folder of `application.yml`, and base of relative paths if no file is read. Empty = the current folder.
+    /// The folder of `application.yml`. If no file is read, relative paths start here. Empty = the current folder.
     pub folder: PathBuf,
 }
 

@@ -22,12 +22,12 @@ pub struct PortRow {
     pub default: Option<&'static str>,
     /// Documentation of the key.
     pub doc: &'static str,
-    /// Path and documentation of the key for the address that others use, if there is such a key.
+    /// Path and documentation of the key that sets the port's advertised address. `None` = there is no such key.
     pub advertise: Option<(&'static str, &'static str)>,
-    /// Whether other nodes connect to this port. It then has the certificate for nodes instead of the one for users.
+    /// Whether other nodes connect to this port. If so, the port presents the certificate for nodes, not for users.
     pub is_for_nodes: bool,
-    /// Whether a node starts without this port if the default address is in use. Earlier versions did not have such a
-    /// port, and a node must start with its old configuration after an upgrade.
+    /// Whether a node starts without this port if the default address is in use. True for ports that earlier versions
+    /// did not have: after an upgrade, a node must still start with its old configuration.
     pub is_optional: bool,
 }
 

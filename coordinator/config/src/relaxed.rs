@@ -10,7 +10,7 @@ pub(super) enum Target {
     Entry(&'static Key, String),
     /// A section that contains keys.
     Section,
-    /// A path below this key, although the key's value is not a map.
+    /// A path that continues below this key, although the key's value is not a map.
     Below(&'static Key),
     Unknown,
 }
@@ -70,8 +70,8 @@ pub(super) fn normalized(path: &str) -> String {
         .collect()
 }
 
-/// Finds the key of an environment variable. The variable's name is `LIBRA_` and the key's path (without `libra.`) in
-/// upper case, with `_` for `.`, and `_` or nothing for `-`.
+/// Finds the key of an environment variable. The variable's name is `LIBRA_`, followed by the key's path in upper case
+/// and without `libra.`. Each `.` becomes `_`. Each `-` becomes `_` or is left out.
 pub(super) fn variable(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| {
         let tail = key.path.strip_prefix("libra.").unwrap_or(key.path);
@@ -95,8 +95,8 @@ fn spells(name: &str, path: &str) -> bool {
     }
 }
 
-/// Returns the key that a misspelled path most likely means: a key whose last segments are this path, else the key
-/// that needs the fewest edits. `None` if no key is similar.
+/// Returns the key that a misspelled path most likely means. Prefers a key that ends with this path, and otherwise
+/// takes the key that needs the fewest edits. `None` if no key is similar.
 pub(super) fn nearest(path: &str) -> Option<&'static str> {
     let meant = normalized(path);
     if meant.is_empty() {

@@ -35,7 +35,7 @@ pub struct Config {
     pub log: Log,
     pub telemetry: Telemetry,
     pub spark: Spark,
-    /// The pools of a new cluster: those of the allocation file, or the default pools without one.
+    /// The pools of a new cluster. They come from the allocation file. Without that file, they are the default pools.
     pub pools: Vec<PoolRecord>,
 }
 
@@ -49,7 +49,7 @@ pub struct Node {
     pub guard: bool,
     /// Listen address of each port; 0 = any free port. Without an address, this node does not have the port.
     pub listen: BTreeMap<Port, Address>,
-    /// The addresses that other machines use, as far as they differ from `listen`.
+    /// The addresses at which other machines reach the ports. Only has addresses that differ from those in `listen`.
     pub advertise: BTreeMap<Port, Address>,
 }
 
@@ -85,7 +85,8 @@ pub struct Scheduler {
     pub slots: u32,
     /// Maximum number of queued statements in one pool.
     pub max_queued: u32,
-    /// Default pool of each user, by user name. It does not apply to pools for which the registry has such a list.
+    /// Default pool of each user, by user name. Entries for a pool are ignored once an operator has set the pool's
+    /// `defaultForUsers` in the running cluster.
     pub default_pools: BTreeMap<String, String>,
 }
 
@@ -99,7 +100,7 @@ pub struct Results {
     pub inline_bytes: u64,
     /// How long ended statements and their results are kept.
     pub retention: Duration,
-    /// Minimum time for which the Idempotency-Keys of ended statements are kept, if the statements write data.
+    /// Minimum time for which the Idempotency-Key of a statement that writes data is kept after the statement's end.
     pub key_retention: Duration,
     /// Maximum number of ended statements to keep.
     pub retention_statements: u32,
@@ -156,8 +157,8 @@ pub struct Limits {
     pub request_bytes: u64,
     /// How much of each limit one user can hold, in thousandths.
     pub user_share: u16,
-    /// Maximum number of sessions of Spark Connect clients in the whole cluster, on Spark servers that several
-    /// sessions share.
+    /// Maximum number of sessions of Spark Connect clients in the whole cluster. Only sessions on shared Spark servers
+    /// count.
     pub client_sessions: u32,
     /// Maximum number of streaming queries that run at once on each Spark server.
     pub streaming_queries: u32,
@@ -175,21 +176,21 @@ pub struct Limits {
 pub struct Http {
     /// Origins that browsers may call from: `*`, or `scheme://host[:port]`. Empty = CORS is off.
     pub cors_origins: Vec<String>,
-    /// Host names that browsers may use besides `localhost`, for a node that only listens on loopback addresses.
+    /// Host names that browsers may use besides `localhost`. Applies if the node only listens on loopback addresses.
     pub hosts: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Security {
-    /// Accepted authentication methods. Empty = no authentication. `None` = only tokens, or no authentication if the
-    /// node only listens on loopback addresses.
+    /// Accepted authentication methods. Empty = no authentication. `None` = the default: no authentication if the node
+    /// only listens on loopback addresses, and otherwise only tokens.
     pub authentication: Option<Vec<Authentication>>,
     /// Users with the role `admin`.
     pub admins: Members,
     /// Users with the role `viewer`.
     pub viewers: Members,
-    /// The users who may use a pool, by the pool's name. A pool that is not listed is open to all users. It does not
-    /// apply to pools for which the registry has such a list.
+    /// The users who may use a pool, by the pool's name. A pool that is not listed is open to all users. If the
+    /// registry has a list of users for a pool, that list applies instead.
     pub pools: BTreeMap<String, Members>,
     /// Whether Spark checks the rights of users on tables.
     pub rights: RightsMode,
@@ -380,7 +381,7 @@ impl Config {
         self.launches() && !self.spark.launch.limits.is_empty()
     }
 
-    /// How drivers of batches are launched; `None` = nowhere, so batches are refused.
+    /// How drivers of batches are launched. `None` = there is no cluster for them, so batches are refused.
     pub fn batch_launch(&self) -> Option<Launch> {
         let launch = &self.spark.launch;
         let master = self.batches.master.clone().or(launch.master.clone())?;

@@ -304,7 +304,7 @@ pub(super) fn log_level(text: &str) -> Result<String, Allowed> {
             .iter()
             .any(|level| level.eq_ignore_ascii_case(word))
     };
-    // `tracing` takes an unknown word for the name of a module, so a typing error would turn off all logs.
+    // `tracing` treats an unknown word as the name of a module, so a typo would turn off all logs.
     let well_formed = text.split(',').map(str::trim).all(|directive| {
         let (_, level) = directive.rsplit_once('=').unwrap_or(("", directive));
         is_level(level)

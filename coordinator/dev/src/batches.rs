@@ -6,8 +6,8 @@ use crate::install::Pyspark;
 use crate::settings::{ALL_WRITERS_USE_PLUGIN, Settings};
 use crate::standalone::catalog;
 
-/// Environment variables with which the coordinators can run batches. `plugin` is the jar of Libra's plug-in, which has
-/// the driver of batches: without it, there are none.
+/// Environment variables that let the coordinators run batches. `plugin` is the jar of Libra's plug-in. The jar
+/// contains the driver of batches, so no batch can run without the jar.
 pub(crate) fn environment(
     pyspark: &Pyspark,
     plugin: Option<&Path>,
@@ -30,7 +30,7 @@ pub(crate) fn environment(
         ("LIBRA_SPARK_LAUNCH_JAR", plugin.display().to_string()),
         ("LIBRA_SPARK_LAUNCH_CONFIG", conf.to_string()),
         ("SPARK_LOCAL_IP", "127.0.0.1".to_owned()),
-        // Drivers outlive their coordinator. This process ends them.
+        // Drivers outlive their coordinator, so they are tied to the lifetime of this process instead.
         ("SPARK_LIBRA_PARENT", std::process::id().to_string()),
     ];
     variables.extend(catalog(settings));

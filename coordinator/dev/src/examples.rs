@@ -34,10 +34,10 @@ const TABLES: [(&str, &str); 2] = [
 ];
 /// The session that creates the tables in ISOLATED mode.
 const TABLES_SESSION: &str = "libra-dev";
-/// The example sessions with `--isolated`, each with an application of its own.
+/// The example sessions for the option `--isolated`. Each session has its own application.
 const USERS: [&str; 2] = ["user-alice", "user-bob"];
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
-/// How long a failed statement is retried. A session that exists since an earlier start of `libra dev` fails at first,
+/// How long a failed statement is retried. A session that is left from an earlier start of `libra dev` fails at first,
 /// but is reopened within seconds.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 

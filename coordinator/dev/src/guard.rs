@@ -25,9 +25,9 @@ pub(crate) struct Guarded {
     pub(crate) pid: Option<u32>,
 }
 
-/// Starts `command` under a guard. When the program has to end, it gets SIGTERM, and SIGKILL after `grace`. Its output
-/// is appended to `log`. Without `log`, it can be read from [`Guarded::take_output`]. The guard holds a shared lock on
-/// the file `lock` until the program has ended. A program that does not start ends with an exit status.
+/// Starts `command` under a guard. To end the program, the guard sends SIGTERM, and SIGKILL after `grace`. The output
+/// is appended to `log`. Without `log`, [`Guarded::take_output`] returns the output. The guard holds a shared lock on
+/// the file `lock` until the program has ended. A failure to start the program is reported as an exit status.
 pub(crate) fn start(
     command: &Command,
     grace: Duration,

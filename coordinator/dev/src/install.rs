@@ -19,7 +19,7 @@ const PACKAGES: [&str; 2] = ["pandas==2.3.3", "pyarrow==26.0.1"];
 const MARKER: &str = ".libra-complete";
 /// File that is written after the installation of [`PACKAGES`]. Contains their names and versions.
 const PACKAGES_MARKER: &str = ".libra-packages";
-/// Settings for setuptools. pip builds a wheel from the package, only to unpack it again. Compression would take 10 s.
+/// Settings that turn off compression in setuptools. Compressing would take 10 s, and pip unpacks the wheel at once.
 const WITHOUT_COMPRESSION: &str = "[bdist_wheel]\ncompression = stored\n";
 /// How often the progress of the download is printed.
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
@@ -51,7 +51,7 @@ pub(crate) fn cache_folder() -> Result<PathBuf> {
     Ok(std::path::absolute(cache)?)
 }
 
-/// Finds pyspark in the cache folder, or installs it. Spark can start then. Its functions in Python also need
+/// Finds pyspark in the cache folder, or installs it. Spark can start after that, but Python functions also need
 /// [`packages`].
 pub(crate) fn pyspark(cache: &Path, stop: &Stop) -> Result<Pyspark> {
     let venv = cache.join(venv_name());
@@ -65,8 +65,8 @@ pub(crate) fn pyspark(cache: &Path, stop: &Stop) -> Result<Pyspark> {
     }
 }
 
-/// Installs the packages that Spark needs for functions in Python, if necessary. Without them, Spark runs everything
-/// else.
+/// Installs the packages that Spark needs for Python functions, if they are missing. All other features of Spark work
+/// without these packages.
 pub(crate) fn packages(cache: &Path, stop: &Stop) {
     let venv = cache.join(venv_name());
     if has_packages(&venv) {

@@ -104,7 +104,7 @@ fn start(
     }
 }
 
-/// Installs pyspark if necessary, and prints its folder if that is all that was asked for.
+/// Installs pyspark if necessary. Prints pyspark's folder if the user has asked only for the installation.
 fn install(options: &Options, stop: &Stop) -> Result<Pyspark> {
     let cache = install::cache_folder()?;
     machine::check(!options.install_only, &cache)?;
@@ -272,8 +272,8 @@ pub(crate) enum Backend {
 }
 
 impl Backend {
-    /// Environment variables for the coordinators. They contain the endpoint's token, which would be visible in
-    /// process lists if it were an argument.
+    /// Environment variables for the coordinators. The endpoint's token is passed in a variable, because an argument
+    /// would be visible in process lists.
     fn environment(&self) -> Vec<(&'static str, String)> {
         let remote = |remote: String| vec![("LIBRA_SPARK_REMOTE", remote)];
         match self {
@@ -359,7 +359,7 @@ fn finish_build(mut build: Child, stop: &Stop) -> Result<()> {
             );
             return Ok(());
         }
-        // Ctrl-C reaches cargo by itself; SIGTERM does not.
+        // Cargo gets Ctrl-C directly from the terminal, but does not get a SIGTERM that is sent to this process.
         if stop.is_requested() {
             build.kill()?;
         }

@@ -67,8 +67,8 @@ impl Login {
         Ok(None)
     }
 
-    /// Shell commands for the login, to paste first. If the token is in a file, they contain only the path of the
-    /// file.
+    /// The shell commands for the login, which the user pastes first. If the token is in a file, the commands contain
+    /// the file's path instead of the token.
     pub(crate) fn commands(&self, url: &str) -> String {
         let token = match &self.file {
             Some(file) => format!("\"$(cat {})\"", quoted(file)),

@@ -62,8 +62,8 @@ fn java_version(text: &str) -> Option<u32> {
     }
 }
 
-/// Python program that prints the reasons why pyspark cannot be installed in a folder; nothing if it can. The folder
-/// need not exist yet.
+/// A Python program that prints the reasons why pyspark cannot be installed in a folder. The program prints nothing if
+/// the installation is possible. The folder need not exist yet.
 const PYTHON_PROBE: &str = "\
 import pathlib, shutil, sys
 cache = pathlib.Path(sys.argv[1]).absolute()

@@ -1,5 +1,5 @@
-//! The catalog: a Hive metastore from Spark's own jars. Everything on this machine shares the tables of the metastore,
-//! and they survive a restart.
+//! The catalog: a Hive metastore from Spark's own jars. All programs on this machine share the metastore's tables. The
+//! tables survive a restart.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};

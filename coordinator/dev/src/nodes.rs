@@ -18,7 +18,7 @@ use crate::{lock_file, say};
 
 /// How long a coordinator may take to hand over its sessions and stop.
 const STOP_GRACE: Duration = Duration::from_secs(15);
-/// Log level of the coordinators. Lines of normal operation would hide the commands to paste.
+/// Log level of the coordinators. It is quiet, because routine log lines would bury the commands to paste.
 const QUIET_LOG_LEVEL: &str = "warn,ractor=error,openraft=error,sled=error";
 
 /// Configuration key of the port for other coordinators.
@@ -180,9 +180,9 @@ fn print_output(id: u8, count: u8, process: &mut Guarded) {
     });
 }
 
-/// Selects consecutive ports for each coordinator, beginning with the configured ones. Returns the ports of each, by
-/// configuration key. Coordinators know each other by their gRPC ports, so a cluster keeps the gRPC ports of its first
-/// start.
+/// Selects consecutive ports for each coordinator, beginning with the configured ports. Returns each coordinator's
+/// ports by configuration key. Coordinators know each other by their gRPC ports, so a cluster keeps the gRPC ports of
+/// its first start.
 fn select_ports(
     folder: &Path,
     count: u8,

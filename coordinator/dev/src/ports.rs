@@ -15,7 +15,7 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Selects the port `wanted`. If this port is taken, selects another one and reports this. `wanted` = 0 selects
+    /// Selects the port `wanted`. If that port is taken, selects another port and tells the user. `wanted` = 0 selects
     /// any free port. `what` is the purpose of the port.
     pub(crate) fn take(&mut self, wanted: u16, what: &str) -> u16 {
         if wanted != 0 && self.take_exactly(wanted) {

@@ -38,15 +38,15 @@ pub(crate) enum Authentication {
     Off,
     /// With a token of Libra; other methods may be allowed too.
     Token,
-    /// Only with other methods.
+    /// Users log in only with other methods, such as JWT or certificates.
     Other,
 }
 
 impl Settings {
-    /// Reads the configuration with the program `libra`, with the same options that the coordinators get.
+    /// Runs the program `libra` to read the configuration. The program gets the same options as the coordinators.
     ///
     /// # Errors
-    /// When the configuration is wrong, with the error message of `libra`.
+    /// When the configuration is wrong. The error contains the message that `libra` has printed.
     pub(crate) fn read(libra: &Path, options: &Options) -> Result<Self> {
         let mut command = Command::new(libra);
         command.args(["serve", "--check", "--print-dev-settings"]);

@@ -19,7 +19,7 @@ use crate::{POLL_INTERVAL, Stop, batches, lock_file, machine, say};
 
 const PLUGIN_SOURCES: &[(&str, &str)] = &include!("../../../deploy/spark-plugin/sources.rs");
 const PLUGIN_BUILD: &str = include_str!("../../../deploy/spark-plugin/build.sh");
-/// Path of the plug-in in a release, from the folder of the program.
+/// Path of the plug-in in a release, relative to the program's folder.
 const RELEASED_PLUGIN: &str = "../share/libra/libra-spark-pools.jar";
 const PLUGIN_CLASS: &str = "org.libra.spark.PoolInterceptor";
 const SERVER_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
@@ -45,8 +45,8 @@ pub(crate) struct Spark {
     pub(crate) batches: Vec<(&'static str, String)>,
 }
 
-/// Builds Libra's plug-in for Spark, which protects concurrent users from each other. Spark also runs without it, so
-/// an error is only reported. A release of Libra has the built plug-in, so it needs no JDK.
+/// Builds Libra's plug-in for Spark, which protects concurrent users from each other. Spark also runs without the
+/// plug-in, so a failed build is only reported. A release of Libra includes the built plug-in and needs no JDK.
 pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
     let program = std::env::current_exe().ok()?;
     let released = program.parent()?.join(RELEASED_PLUGIN);
@@ -97,7 +97,7 @@ impl Spark {
     /// Starts the server and waits until it takes requests; `None` if `stop` is requested first.
     ///
     /// # Errors
-    /// When the server ends, or is not ready in time, with the end of its log.
+    /// When the server ends, or is not ready in time. The error contains the end of the server's log.
     pub(crate) fn start(
         pyspark: &Pyspark,
         plugin: Option<&Path>,
@@ -275,7 +275,7 @@ fn conf(
     conf.extend(settings.conf.iter().cloned());
     conf.extend(fixed.into_iter().map(owned));
     if plugin.is_none() {
-        // Nothing would refresh the lists of files that sessions keep.
+        // Without the plug-in, nothing would refresh the file lists that sessions cache.
         conf.entry("spark.sql.filesourceTableRelationCacheSize".to_owned())
             .or_insert_with(|| "0".to_owned());
     }

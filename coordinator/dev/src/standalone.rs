@@ -25,8 +25,8 @@ const STOP_GRACE: Duration = Duration::from_secs(8);
 /// Cores that the worker offers: enough for a driver and two executors for each of five sessions. This may be more
 /// than the machine has, because these processes are mostly idle.
 const CORES: u32 = 15;
-/// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md, otherwise 512
-/// MB.
+/// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md. Otherwise they
+/// get 512 MB.
 const MUCH_MEMORY: u64 = 24_000_000_000;
 const TAIL_LINES: usize = 25;
 

@@ -30,8 +30,8 @@ const PREFIX_LEN: usize = 8;
 /// The end of a stream: a message without a head.
 pub(crate) const END_OF_STREAM: &[u8] = &[0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 
-/// Decoded fields that were text have this key in their metadata. Otherwise they would look like binary fields,
-/// because decoded text is bytes too.
+/// A decoded field has this key in its metadata if its values were text. Without the key, the field would look like a
+/// binary field, because decoding turns text into bytes.
 const TEXT_MARKER: &str = "libra.text";
 
 /// Maximum nesting depth of a message's head. A level of a Spark type can need two levels in Arrow, as in maps, and

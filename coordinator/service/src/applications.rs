@@ -26,15 +26,15 @@ const ENDPOINT_PREFIX: &str = "application/";
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the driver must stop.
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of applications that a session may lose within `DEATH_PERIOD_MS`. With the next loss the session
+/// Maximum number of applications that a session may lose within `DEATH_PERIOD_MS`. If the session loses one more, it
 /// fails.
 const MAX_DEATHS: usize = 10;
 const DEATH_PERIOD_MS: u64 = 600_000;
-/// Name of the Spark setting with a hash of the Spark settings in the configuration file. New sessions do not use an
-/// application that was launched with another hash.
+/// Name of a Spark setting. Its value is a hash of the Spark settings in the configuration file. New sessions do not
+/// use an application that was launched with a different hash.
 const FILE_HASH_KEY: &str = "spark.libra.settings";
 
-/// Returns the session whose own application is behind the endpoint with this name. `None` if the endpoint belongs to
+/// Returns the session that owns the application behind the endpoint with this name. `None` if the endpoint belongs to
 /// no session.
 pub(crate) fn session_of_endpoint(endpoint: &str) -> Option<SessionId> {
     endpoint.strip_prefix(ENDPOINT_PREFIX)?.parse().ok()
@@ -83,8 +83,8 @@ fn is_launch_key(key: &str) -> bool {
     key.starts_with("spark.") && (is_fixed_conf(key) || !key.starts_with("spark.sql."))
 }
 
-/// Returns the Spark settings that an application gets in addition to those of the configuration file: the settings of
-/// its session that count only at launch, and `FILE_HASH_KEY`.
+/// Returns the Spark settings that an application gets in addition to those of the configuration file. They are
+/// `FILE_HASH_KEY` and the session's settings that Spark reads only at launch.
 pub fn launch_conf(
     config: &Config,
     session: &BTreeMap<String, String>,
@@ -149,7 +149,7 @@ pub fn end_failed_application(application: &ApplicationRecord, reason: &str) -> 
     })
 }
 
-/// Returns the command that replaces the application's record in the registry, with the next revision number.
+/// Returns the command that replaces the application's record in the registry. The new record has the next revision.
 pub fn put_application(application: ApplicationRecord) -> command::Kind {
     let revision = application.revision.saturating_add(1);
     command::Kind::PutApplication(PutApplication {

@@ -31,9 +31,9 @@ use super::{Caller, ErrorCode, Identity, Service, ServiceError, StatementSnapsho
 
 /// The audit log shows at most this many characters of a refused request.
 const MAX_REQUEST_CHARS: usize = 200;
-/// Interval at which the audit log gets the number of refused requests that were not logged one by one.
+/// How often the audit log reports the number of refused requests that got no line of their own.
 const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
-/// The error class of statements for which their user lacks a right. The message names user, right and object.
+/// The error class of a statement whose user lacks a right. The message names the user, the right and the object.
 const PERMISSION_DENIED: &str = "LIBRA_PERMISSION_DENIED";
 
 impl Service {

@@ -19,7 +19,7 @@ use super::{ErrorCode, Identity, Role, Service, ServiceError};
 /// Maximum time between two checks of an open stream's credential.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The credentials that came with a request. If a request has a token and a certificate, the token counts.
+/// The credentials that came with a request. If a request has both a token and a certificate, the token is used.
 #[derive(Debug, Clone, Default)]
 pub struct Credentials<'a> {
     /// Value of the header `Authorization`, which should be `Bearer <token>`.
@@ -73,8 +73,8 @@ impl Service {
         }
         let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
         if bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token)) && !self.has_had_admin() {
-            // The bootstrap token becomes valid once the leader has committed it. So the client gets an error after
-            // which it retries.
+            // The bootstrap token becomes valid once the leader has committed it. Until then, the client gets an error
+            // that makes it retry.
             return Err(ServiceError::no_leader(false));
         }
         Err(refused("the token is not valid"))
@@ -172,7 +172,7 @@ impl Service {
             expires_at_ms: record.expires_at_ms,
         };
         // An administrator's token may name one of Libra's built-in users, because administrators may see and do
-        // everything anyway. All other credentials may not.
+        // everything anyway. No other credential may name a built-in user.
         let identity = if record.role == Role::Admin.label() {
             self.identity_of_any(claims, &record.hash, 0)
         } else {
@@ -236,8 +236,8 @@ impl Service {
         })
     }
 
-    /// Returns the role of a user: the higher one of the token's role (`of_token`, may be empty) and the role in the
-    /// configuration file.
+    /// Returns the role of a user: the token's role or the role in the configuration file, whichever is higher.
+    /// `of_token` is the token's role, and may be empty.
     pub(super) fn role(&self, of_token: &str, user: &str, groups: &[String]) -> Role {
         let security = &self.inner.options.config.security;
         if of_token == Role::Admin.label() || security.admins.include(user, groups) {
@@ -254,8 +254,8 @@ fn has_had_admin(registry: &Registry) -> bool {
     admins(registry).next().is_some()
 }
 
-/// Whether a token is neither revoked nor replaced. Only the bootstrap token can be replaced: by the next token of an
-/// administrator.
+/// Whether a token is neither revoked nor replaced. The bootstrap token counts as replaced as soon as any administrator
+/// gets a token.
 fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
     let is_replaced = || token.id == BOOTSTRAP && admins(registry).count() != 1;
     token.revoked_at_ms == 0 && !is_replaced()

@@ -88,7 +88,8 @@ struct Outgoing {
 }
 
 impl Outgoing {
-    /// Sends a part to the client. Waits while too many parts are unread, at most until the deadline of the call.
+    /// Sends a part to the client. If too many parts are unread, waits for the client, but not past the call's
+    /// deadline.
     fn send(&self, part: backup_response::Part) -> Result<(), StreamEnded> {
         let sent = timeout(self.caller.time_left(), self.parts.send(Ok(part)));
         match self.runtime.block_on(sent) {
@@ -193,9 +194,9 @@ fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {
 }
 
 /// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, endpoints, tokens and the
-/// stored answers to recent requests do not, because they belong to this cluster only. Nor does the state of Spark
-/// sessions: it can contain secrets, and a restored session begins with a new Spark session. Uploaded files are left out,
-/// because their contents are not in the registry.
+/// stored answers to recent requests are left out, because they belong to this cluster only. The state of Spark
+/// sessions is left out, because it can contain secrets, and a restored session begins with a new Spark session.
+/// Uploaded files are left out, because their contents are not in the registry.
 fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
     match &record.entity {
         Some(

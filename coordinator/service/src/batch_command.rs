@@ -11,17 +11,18 @@ use libra_proto::types::{BatchId, UploadReference};
 
 type Conf = BTreeMap<String, String>;
 
-/// The driver puts Libra's plug-in under this name into the program's working folder.
+/// File name of Libra's plug-in. The driver puts the file into the program's working folder.
 const PLUGIN: &str = "libra-spark-pools.jar";
 /// The setting and the class with which Spark loads Libra's plug-in into each program.
 const PLUGIN_CLASS: (&str, &str) = ("spark.plugins.defaultList", "org.libra.spark.BatchPlugin");
 /// Name of `current_user()` in the program.
 const USER: &str = "spark.libra.user";
-/// On Kubernetes, executors belong to the driver's pod, so that they end with it. A pod's host name is its own name.
+/// On Kubernetes, the driver's pod owns the executors, so that they end with the pod. A pod's host name is the pod's
+/// name.
 const DRIVER_POD: (&str, &str) = ("spark.kubernetes.driver.pod.name", "${env:HOSTNAME}");
 
-/// Returns how to run the program of a batch. `launch` says where. The driver runs `spark-submit` in a folder that has the
-/// uploaded files.
+/// Returns the command that runs a batch's program. `launch` says where the program runs. The driver runs
+/// `spark-submit` in a folder that has the uploaded files.
 pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> BatchCommand {
     let program = batch.program.clone().unwrap_or_default();
     let mut conf = conf(config, launch, &program.conf);
@@ -41,7 +42,7 @@ pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> Ba
     add("--name", &name);
     add("--class", &program.class_name);
     for (option, key, own) in lists(&program) {
-        // An option would replace the setting of the operator, so it contains both.
+        // The option overrides the operator's setting, so the option must also list the setting's paths.
         let mut paths: Vec<_> = conf.remove(key).into_iter().collect();
         if option == "--jars" {
             paths.push(PLUGIN.to_owned());
@@ -58,7 +59,7 @@ pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> Ba
     }
 }
 
-/// The lists of files of a program, each with the option of `spark-submit`, and the setting that the option replaces.
+/// A program's lists of files. Each entry has the `spark-submit` option, the setting that it overrides, and the files.
 fn lists(program: &BatchProgram) -> [(&'static str, &'static str, &[String]); 4] {
     [
         ("--py-files", "spark.submit.pyFiles", &program.py_files),
@@ -68,7 +69,7 @@ fn lists(program: &BatchProgram) -> [(&'static str, &'static str, &[String]); 4]
     ]
 }
 
-/// All Spark settings of a program. `own` are those of the batch.
+/// Returns all Spark settings of a program. `own` has the batch's own settings.
 fn conf(config: &Config, launch: &Launch, own: &Conf) -> Conf {
     let mut conf = config.spark.catalog.conf();
     conf.extend(launch.conf_of_application(&config.spark.conf, own));

@@ -59,10 +59,10 @@ pub struct Identity {
     pub(super) grace_ends_at_ms: u64,
     /// True if the credential is valid only for calls about statements that were submitted with it.
     pub has_expired: bool,
-    /// The first 8 bytes of a hash of the credential. Statements store them too, to show which credential submitted
-    /// them.
+    /// The first 8 bytes of a hash of the credential. Each statement stores this number, to show which credential
+    /// submitted the statement.
     pub(super) credential: u64,
-    /// True if the credential only allows to read tables.
+    /// True if the credential only allows reading tables.
     pub(super) is_reader: bool,
     /// Id of the token; empty if Libra did not issue the credential.
     pub(super) token_id: String,
@@ -193,7 +193,7 @@ impl Caller {
         identity.is_none_or(|identity| identity.role == role)
     }
 
-    /// Whether the caller can exceed limits by the reserve for administrators. Without authentication, nobody can.
+    /// Whether the caller may use the administrators' reserve to exceed a limit. Without authentication, nobody may.
     pub(super) fn may_use_reserve(&self) -> bool {
         self.identity.is_some() && self.is(Role::Admin)
     }
@@ -251,9 +251,9 @@ impl Caller {
         self.identity.as_ref().is_some_and(|it| it.has_expired)
     }
 
-    /// Whether the caller's credential allows a call about this statement. An expired credential does so only if the
-    /// statement was submitted with it. `None` = the call is not about a statement: it then needs a credential that
-    /// has not expired.
+    /// Whether the caller's credential allows a call about this statement. An expired credential allows the call only
+    /// if the statement was submitted with that credential. If `record` is `None`, the call is not about a statement,
+    /// and the credential must not have expired.
     pub fn may_continue(&self, record: Option<&StatementRecord>) -> bool {
         !self.has_expired() || record.is_some_and(|record| self.reaches(record))
     }
@@ -283,7 +283,7 @@ impl Caller {
         is_shared || self.sees(&session.user)
     }
 
-    /// The caller's statements may run only in sessions of this user; empty = in all sessions.
+    /// Returns the user whose sessions may run the caller's statements; empty = any user's sessions.
     pub(super) fn only_session_of(&self, mode: Mode) -> String {
         if mode != Mode::Isolated || self.is(Role::Admin) {
             String::new()
@@ -292,8 +292,8 @@ impl Caller {
         }
     }
 
-    /// Adds the caller's name to the Idempotency-Key of a request. So the same key from another user is another
-    /// request.
+    /// Adds the caller's name to the Idempotency-Key of a request. So two users who send the same key make two
+    /// different requests.
     pub(super) fn idempotency_key(&self, key: String) -> String {
         match &self.identity {
             Some(identity) if !key.is_empty() => format!("{}\n{key}", identity.user),

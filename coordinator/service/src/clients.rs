@@ -32,7 +32,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(50);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a command is proposed again because the registry did not answer.
 const RETRY_EVERY: Duration = Duration::from_millis(200);
-/// A client's calls renew the idle timeout of its session at most this many times within one timeout, because each
+/// Maximum number of times that a client's calls renew its session's idle timeout within one timeout period. Each
 /// renewal costs a commit in the Raft log.
 const RENEWALS_PER_TIMEOUT: u64 = 12;
 
@@ -50,8 +50,8 @@ pub struct NewClientSession {
     /// Settings of the Spark session. If the session gets a Spark application of its own, they are also settings of the
     /// application.
     pub conf: BTreeMap<String, String>,
-    /// Only set if the client has no id, so that only its connection identifies it. True = the client has certainly
-    /// just started, false = it may have lost an earlier connection.
+    /// Set only if the client has no id, so that only its connection identifies the client. True = the client has
+    /// certainly just started. False = the client may have lost an earlier connection.
     pub is_first_connection: Option<bool>,
 }
 
@@ -442,8 +442,8 @@ impl Service {
         self.commit(command::Kind::UpdateOperation(update)).await;
     }
 
-    /// Continues a client's session, because Spark no longer has its Spark session `lost`. Does nothing if the session has
-    /// moved already, or if its state is not kept.
+    /// Moves a client's session to a new Spark session, because Spark no longer has the Spark session `lost`. Does
+    /// nothing if the session has moved already, or if Libra does not keep the session's state.
     pub async fn continue_client_session(
         &self,
         id: &SessionId,

@@ -52,8 +52,8 @@ impl Observation {
         }
     }
 
-    /// Derives the state of another node from the time since it disconnected from this node, with the time limits that
-    /// the leader uses for leases. Used on nodes that are not the leader, because only the leader knows the leases.
+    /// Derives another node's state from how long that node has been disconnected from this node. The time limits are
+    /// those that the leader uses for leases. Only the leader knows the leases, so the other nodes use this function.
     fn of_silence(silence: Silence, lease: Duration) -> Self {
         let (silent, heard_ago) = match silence {
             Silence::Since(silent) => (silent, Some(silent)),
@@ -210,8 +210,8 @@ impl Service {
         watch.map(|watch| watch.unreachable()).unwrap_or_default()
     }
 
-    /// Returns the state of the other nodes. The leader judges them by their leases, all other nodes by their
-    /// connections.
+    /// Returns the state of the other nodes. The leader judges them by their leases. A node that is not the leader
+    /// judges them by their connections.
     fn observations(&self, status: &Status) -> BTreeMap<NodeId, Observation> {
         let Some(watch) = &self.inner.options.watch else {
             return BTreeMap::new();
@@ -337,7 +337,7 @@ fn totals(registry: &Registry) -> Totals {
     }
 }
 
-/// The slots of statements that Spark still computes although they have ended.
+/// The slots of statements that have ended, but whose operations still run in Spark.
 fn kept_slots(registry: &Registry, now_ms: u64) -> Vec<KeptSlot> {
     let endpoints = registry.endpoints_in_use();
     let kept = endpoints.flat_map(|endpoint| registry.kept_slots(endpoint));

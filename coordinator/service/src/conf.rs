@@ -57,7 +57,7 @@ pub(super) fn check_batch_conf(conf: &BTreeMap<String, String>, spark: &Spark) -
     check(conf, Some(spark), Launch::refusal_for_batch)
 }
 
-/// Describes what is allowed if a Spark setting is refused. `None` = the setting is allowed.
+/// Checks a Spark setting. If the setting is refused, returns a description of what is allowed; else `None`.
 type Refusal = fn(&Launch, &str) -> Option<String>;
 
 fn check(

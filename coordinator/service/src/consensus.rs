@@ -16,8 +16,8 @@ use super::{Caller, ErrorCode, Service, ServiceError};
 // Pause between two attempts to reach a leader. An election takes ten times as long.
 const RETRY_EVERY: Duration = Duration::from_millis(25);
 
-// A proposal may run this much longer than its deadline, because the registry reports only at the deadline what it
-// knows about the outcome.
+// A proposal may run this long past its deadline, because the registry waits until the deadline before it reports what
+// it knows about the outcome.
 const GRACE: Duration = Duration::from_millis(100);
 
 impl Service {
@@ -168,8 +168,8 @@ impl Service {
     }
 }
 
-/// Whether a command needs no request id. The registry then recognizes a repeated command by an id inside it, or the
-/// command can take effect only once.
+/// Whether a command needs no request id. A command needs none if it can take effect only once, or if it contains an id
+/// by which the registry recognizes a repetition.
 fn is_repeatable(kind: &command::Kind) -> bool {
     matches!(
         kind,

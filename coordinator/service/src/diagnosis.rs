@@ -179,7 +179,7 @@ impl Service {
             .collect()
     }
 
-    /// Whether users of other machines may be able to avoid the rights on tables, by calling this endpoint directly.
+    /// Whether users on other machines might bypass the rights on tables by calling this endpoint directly.
     fn lacks_token(&self, name: &str) -> bool {
         let address = name.strip_prefix("sc://");
         let address = address.and_then(|it| it.parse::<Address>().ok());

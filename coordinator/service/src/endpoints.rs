@@ -112,8 +112,8 @@ impl Endpoints {
         self.names().into_iter().filter(live).collect()
     }
 
-    /// Counts Spark applications. The three numbers are: applications that belong to sessions, those of them that are
-    /// ready for statements, and ready applications on standby for new sessions.
+    /// Counts Spark applications. Returns three numbers: the applications that belong to sessions, how many of these
+    /// are ready for statements, and the standby applications that are ready for new sessions.
     pub fn applications(&self) -> [usize; 3] {
         self.0.raft.view(|registry| {
             let is_ready = |it: &&ApplicationRecord| it.state() == ApplicationState::Ready;
@@ -187,8 +187,8 @@ impl Endpoints {
         Ok(Arc::new(self.0.hooks.add_to(endpoint)))
     }
 
-    /// Records the result of the last attempt to connect to an endpoint. Returns true if the previous attempt had another
-    /// result, or if this was the first attempt.
+    /// Records the result of the last attempt to connect to an endpoint. Returns true if the result differs from the
+    /// previous result, or if this attempt was the first.
     pub fn set_port(&self, name: &str, port: PortState) -> bool {
         self.0.ports.lock().insert(name.to_owned(), port) != Some(port)
     }
@@ -211,7 +211,7 @@ impl Endpoints {
         refusing.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The endpoint with the smallest load that could take over the sessions of this one. `None` if there is none.
+    /// The least loaded endpoint that could take over the sessions of the endpoint `name`. `None` if there is none.
     pub fn other_than(&self, name: &str) -> Option<String> {
         let names = self.names_where(|endpoint| !endpoint.draining && endpoint.name != name);
         let up = names
@@ -318,9 +318,8 @@ impl Service {
         Err(ServiceError::new(ErrorCode::SparkStopped, message).with("endpoint", endpoint))
     }
 
-    /// Chooses the endpoint of the next session: the one with the smallest load, or the first of several with the same
-    /// load. Endpoints that are down are chosen only if all are down: the session then starts as soon as its endpoint
-    /// is back.
+    /// Chooses the endpoint with the smallest load for the next session. In a tie, the first endpoint wins. An endpoint
+    /// that is down is chosen only if all endpoints are down. The session then starts as soon as its endpoint is back.
     ///
     /// # Errors
     /// When no endpoint takes new sessions.
@@ -446,8 +445,8 @@ impl Service {
     }
 
     /// Copies the endpoints in this node's configuration file to the registry, if the registry has no endpoints. Must
-    /// run before an endpoint is added or changed: otherwise the registry would have only this endpoint, without those
-    /// of the file.
+    /// run before an endpoint is added or changed. Otherwise the registry would have only the added or changed
+    /// endpoint, and would lack the file's other endpoints.
     async fn seed_endpoints(&self, caller: &Caller) -> Result<(), ServiceError> {
         self.catch_up(caller).await?;
         if self.view(|registry| registry.endpoints().next().is_none()) {

@@ -7,10 +7,10 @@ use thiserror::Error;
 
 use super::ErrorCode;
 
-/// Users who have reached their share of a limit are advised to try again after at least this time. It is longer than for
-/// other limits, so that their clients do not keep the node busy.
+/// Minimum retry delay that is advised to users who have reached their share of a limit. The delay is longer than for
+/// other limits, so that these users' clients do not keep the node busy.
 const MIN_SHARE_RETRY_SECONDS: u64 = 10;
-/// The advised times differ by up to this, so that thousands of refused requests do not come back at the same moment.
+/// The advised delays vary by up to this many seconds, so that thousands of refused clients do not retry at once.
 const SHARE_RETRY_SPREAD_SECONDS: u64 = 10;
 
 /// A limit that a request can reach.
@@ -95,8 +95,8 @@ pub struct ServiceError {
     pub retry_after_seconds: Option<u64>,
     /// Internal cause, for the log only.
     pub cause: Option<String>,
-    /// True if the error says that an object does not exist, but in truth the caller may not see it. Only the audit
-    /// log shows this.
+    /// True if the error says that an object does not exist, although the object is only hidden from the caller. Only
+    /// the audit log shows the difference.
     pub is_hidden: bool,
 }
 
@@ -225,10 +225,10 @@ impl ServiceError {
         }
     }
 
-    /// The error for a user who holds as much of a limit as one user can. `value` is the whole limit, `share` the part
-    /// for one user.
+    /// The error for a user who has used up their share of a limit. `value` is the whole limit, and `share` is the part
+    /// that one user may hold.
     pub fn share_reached(limit: Limit, value: u64, share: u64) -> Self {
-        // Clients would repeat other errors, although a streaming query may never end.
+        // Streaming queries may never end, so their limit gets an error code that clients do not retry.
         let is_endless = limit == Limit::StreamingQueries;
         let code = if is_endless {
             ErrorCode::TooManyStreamingQueries

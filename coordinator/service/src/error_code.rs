@@ -82,8 +82,8 @@ table! {
         "wait until its statements have ended, or cancel them: libra admin statements cancel --pool";
     PoolProtected: "pool-protected", 409, "The pool cannot be deleted",
         "the pool `default` cannot be removed; it can be changed and paused";
-    /// The Spark server runs the maximum number of streaming queries. The status is not 429, because clients would
-    /// then try again, although none of the queries may ever end.
+    /// The Spark server runs the maximum number of streaming queries. The status is not 429, because clients retry
+    /// after a 429, and the queries may run forever.
     TooManyStreamingQueries: "too-many-streaming-queries", 409, "Too many streaming queries",
         "stop one, or raise the setting limits.streaming-queries";
     StatementNotFinished: "statement-not-finished", 409, "The statement has not ended";
@@ -108,7 +108,7 @@ table! {
     /// The node handles the maximum number of concurrent requests.
     TooManyRequests: "too-many-requests", 429, "Too many requests at once";
     TooManyStreams: "too-many-streams", 429, "Too many open streams";
-    /// The user holds as much of a limit as one user can. Others are not affected.
+    /// The user has used up their share of a limit. Other users are not affected.
     ShareReached: "share-reached", 429, "Your share of a limit is reached",
         "end some of your own requests, sessions or statements, or raise limits.user-share";
     HeadersTooLarge: "headers-too-large", 431, "The headers are too long";

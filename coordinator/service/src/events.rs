@@ -25,7 +25,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 pub struct EventFilter {
     /// Position of the last event that the reader has; `None` = new events only.
     pub after: Option<Position>,
-    /// True if the stream starts with the oldest event that the node keeps. Has no effect together with `after`.
+    /// True if the stream starts with the oldest event that the node keeps. Ignored if `after` is set.
     pub oldest: bool,
     /// Only events of these kinds. Empty = all kinds except `StatementAccepted` and `StatementStarted`, which are
     /// frequent.

@@ -1,6 +1,6 @@
 //! Reads results while their statements still run.
 //!
-//! Clients can read such a result from any node. The rows come from the node that runs the statement. If this node
+//! Clients can read such a result from any node. The rows come from the node that runs the statement. If that node
 //! dies, the remaining rows come from the session's next owner.
 
 use std::time::Duration;
@@ -18,8 +18,8 @@ use super::{Caller, OpenResult, Service, ServiceError, StatementSnapshot, Waiter
 
 /// Pause before the next request for rows, if a node did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The beginning of an Arrow message without its end. Sent after an error, so that readers notice that the stream is
-/// incomplete.
+/// The beginning of an Arrow message without its end. These bytes are sent after an error, so that readers notice that
+/// the stream is incomplete.
 const BROKEN_ARROW: &[u8] = &[0xff, 0xff, 0xff, 0xff, 8, 0, 0, 0];
 
 /// Where the next rows of the result come from.

@@ -56,9 +56,9 @@ impl Service {
         Health { components }
     }
 
-    /// Whether load balancers should send requests to this node. The node must reach a leader, be up to date,
-    /// registered and not drained, and accept statements. The state of Spark does not matter. The error is the reason
-    /// why the node is not ready.
+    /// Whether load balancers should send requests to this node. A ready node reaches a leader, is up to date, is
+    /// registered, is not drained, and accepts statements. Spark's state does not matter. The error says why the node
+    /// is not ready.
     pub async fn ready(&self, caller: &Caller) -> Result<(), &'static str> {
         if self.refuse_while_draining().is_err() {
             return Err("the node is shutting down");
@@ -67,7 +67,7 @@ impl Service {
         let read = self.catch_up(caller).await;
         read.map_err(|_| "no leader answers")?;
         self.view(|registry| match registry.settings() {
-            // The cluster can give an unregistered node no sessions, and operators cannot address it.
+            // An unregistered node cannot get sessions, and operators cannot address it.
             _ if registry.node(node_id).is_none() => Err("the node is not registered"),
             _ if is_draining(registry, node_id) => Err("the node is drained"),
             None => Err("the registry has no settings yet"),

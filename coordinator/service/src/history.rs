@@ -20,9 +20,9 @@ pub struct StatementPage {
 }
 
 impl Service {
-    /// Returns a page of the statements that match the filter, newest first. All are older than `after`, the last
-    /// statement of the page before (`None` = first page). A page has at most `limit` statements, and fewer if their
-    /// texts are long. `limit` must be at least 1.
+    /// Returns a page of the statements that match the filter, newest first. `after` is the last statement of the
+    /// previous page (`None` = first page), so only older statements are returned. A page has at most `limit`
+    /// statements, and fewer if their texts are long. `limit` must be at least 1.
     ///
     /// # Errors
     /// When there is no such session, no leader, or the history cannot be read.
@@ -218,8 +218,8 @@ impl Service {
 impl StatementPage {
     /// Merges the first pages of two lists into the first page of the combined list, with at most `limit` statements.
     fn merge(self, other: Self, limit: usize) -> Self {
-        // After the end of its page, each list may have more statements, which are older. So the merged page must end
-        // at the newer of the two ends.
+        // Each list may have older statements after the end of its page. So the merged page must stop at the newer of
+        // the two page ends.
         let end = self.next.max(other.next);
         let mut statements = self.statements;
         statements.extend(other.statements);

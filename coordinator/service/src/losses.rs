@@ -1,4 +1,4 @@
-//! What sessions would lose with their Spark server.
+//! Finds out what sessions would lose if their Spark server went away.
 
 use libra_api::Stays;
 use libra_proto::admin::StayingSession;
@@ -7,7 +7,7 @@ use libra_proto::types::{JobId, LOST_OBJECT};
 
 use super::Service;
 
-/// What a session with this state would lose with its Spark server.
+/// What a session with this state would lose if its Spark server went away.
 pub fn losses(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Vec<Stays> {
     if !session.keeps_state && session.incarnation.is_some() {
         return vec![Stays {

@@ -106,8 +106,8 @@ impl Service {
         Ok(self.members())
     }
 
-    /// Removes the node from the registry, which gives its sessions to other nodes. This must happen before the node
-    /// leaves the Raft group. In the opposite order, a failure between the two would leave sessions without an owner.
+    /// Removes the node from the registry. The registry then gives the node's sessions to other nodes. Call this before
+    /// the node leaves the Raft group. Otherwise a failure between the two steps would leave sessions without an owner.
     async fn unregister(&self, caller: &Caller, node: NodeId) -> Result<(), ServiceError> {
         let remove = command::Kind::RemoveNode(RemoveNode { node_id: node.0 });
         match self.try_propose(caller, remove).await? {
@@ -118,8 +118,8 @@ impl Service {
         }
     }
 
-    /// Returns a handle for changes of the cluster's members. They time out shortly before the call does, so that the
-    /// caller still receives the reason.
+    /// Returns a handle for changes of the cluster's members. The changes time out shortly before the call does, so
+    /// that the caller still learns why a change failed.
     fn handle_for_changes(&self, caller: &Caller) -> Handle {
         let limit = caller.time_left().saturating_sub(RESPONSE_MARGIN);
         self.inner.registry.handle.with_change_timeout(limit)
@@ -201,7 +201,7 @@ impl Service {
         }
         let changed = self.set_draining(caller, node, true).await?;
         let left = self.view(|registry| registry.session_load(node));
-        // If no other node can become leader, for example because this is the only voter, the node is drained anyway.
+        // The node is drained even if no other node can become leader, for example because it is the only voter.
         if self.inner.registry.handle.leader() == Some(node)
             && let Err(error) = self.transfer_leadership(caller, None).await
         {
@@ -239,8 +239,8 @@ impl Service {
         })
     }
 
-    /// Sets whether a node is drained. Returns whether that has changed anything. The command has no `boot_id`, so it
-    /// applies to the node's current start, whatever its id is.
+    /// Sets whether a node is drained. Returns whether anything has changed. The command has no `boot_id`, so it
+    /// applies even if the node has restarted.
     async fn set_draining(
         &self,
         caller: &Caller,

@@ -54,8 +54,8 @@ impl Service {
                 // Another command has moved the session in the meantime: try again.
                 Err(rejection)
                     if epoch.is_none() && rejection.code() == RejectionCode::StaleEpoch => {}
-                // If the caller has chosen a node, the refusal is about this node. Otherwise it means that no node is
-                // up.
+                // If the caller has chosen a node, the refusal is about the chosen node. Otherwise the refusal means
+                // that no node is up.
                 Err(rejection) if rejection.code() == RejectionCode::NoNode && to.is_some() => {
                     let node = rejection.subject;
                     let message = format!("node {node} is not UP: it cannot take sessions");

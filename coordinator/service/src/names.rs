@@ -30,15 +30,15 @@ const MAX_NAMES: usize = 5_000;
 pub enum NameQuery {
     /// The tables and views of the current schema, and temporary views.
     Tables,
-    /// The columns of a table, whose name has no catalog and no schema.
+    /// The columns of a table. The table's name has no catalog and no schema.
     Columns(String),
-    /// What is in a catalog, a schema or a table: schemas, tables and views, or columns. The names come from the catalog
-    /// down. Without a name: the catalogs.
+    /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
+    /// contains tables and views, and a table contains columns. An empty path lists the catalogs.
     In(Vec<String>),
 }
 
 impl NameQuery {
-    /// The statement, and the index of the column with the names in its answer.
+    /// Returns the SQL statement, and the index of the result column that contains the names.
     fn to_sql(&self) -> (String, usize) {
         let quoted = |name: &String| format!("`{}`", name.replace('`', "``"));
         match self {

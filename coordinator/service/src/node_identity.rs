@@ -67,8 +67,8 @@ impl NodeIdentity {
         self.boot.subscribe()
     }
 
-    /// Gives the node a new boot id, as if the process had restarted: the node then owns no sessions any more. Returns
-    /// false, and changes nothing, if the node is leaving. With a new id it would look like a node that has just
+    /// Gives the node a new boot id, as if the process had restarted. The node then owns no sessions any more. If the
+    /// node is leaving, returns false and changes nothing, because a new id would make the node look as if it had just
     /// joined.
     pub fn renew_boot(&self) -> bool {
         self.boot.send_if_modified(|boot| {

@@ -20,7 +20,7 @@ pub(super) struct PluginState {
 struct Last {
     /// The last change of the registry's settings that this node has looked at.
     seen: Revision,
-    /// The state as of its last change. Other changes of settings leave it as it is.
+    /// The state as of the last change of pools or rights. Changes of other settings do not replace the state.
     state: Arc<PushedState>,
 }
 

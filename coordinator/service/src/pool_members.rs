@@ -1,6 +1,6 @@
 //! Who may use a pool, and whose default pool it is.
 //!
-//! What `libra admin pools set` has stored for a pool counts before `libra.security.pools` and
+//! The lists that `libra admin pools set` has stored for a pool take precedence over `libra.security.pools` and
 //! `libra.scheduler.default-pools` in the configuration file of the node.
 
 use libra_proto::registry::{Members, PoolRecord};
@@ -28,8 +28,8 @@ impl Service {
         Err(ServiceError::new(ErrorCode::Forbidden, message))
     }
 
-    /// The pool for statements of a caller who names no pool. A pool that names the user counts before a pool that
-    /// names one of the user's groups.
+    /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
+    /// pool that lists one of the user's groups.
     pub fn default_pool(&self, caller: &Caller) -> String {
         let (user, groups) = (caller.user().as_str(), caller.groups());
         let in_file = self.inner.options.config.scheduler.default_pools.get(user);
@@ -39,7 +39,7 @@ impl Service {
                 let pool = pools.find(|pool| pool.default_for.as_ref().is_some_and(is_member));
                 pool.map(|pool| pool.name.clone())
             };
-            // The file no longer counts for a pool whose list is stored in the cluster.
+            // The configuration file is ignored for a pool whose list is stored in the registry.
             let counts = |name: &&String| {
                 let pool = registry.pool(name);
                 pool.is_none_or(|pool| pool.default_for.is_none())
@@ -51,7 +51,7 @@ impl Service {
         })
     }
 
-    /// The pool with its members. If the cluster has none for the pool, they come from this node's configuration file.
+    /// The pool with its members. A list of members that the registry lacks comes from this node's configuration file.
     pub(super) fn with_members(&self, pool: &PoolRecord) -> PoolRecord {
         let config = &self.inner.options.config;
         let open_to = || config.security.pools.get(&pool.name).cloned();
@@ -83,7 +83,7 @@ impl Service {
     }
 }
 
-/// The members after a change. `None` = this list stays as it is.
+/// Returns the members after a change. If `users` or `groups` is `None`, that list stays as it is.
 fn replaced(
     present: Option<Members>,
     users: &Option<Vec<String>>,

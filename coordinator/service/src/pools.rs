@@ -13,7 +13,7 @@ use super::{Allowed, Caller, ErrorCode, FieldError, PoolName, Service, ServiceEr
 
 /// Maximum of each number in a pool's settings, except `maxReadBytes`.
 const MAX_VALUE: u64 = 1_000_000;
-/// Maximum of `maxReadBytes`. Programs that read JSON numbers as floating-point numbers are exact up to this value.
+/// Maximum of `maxReadBytes`. Up to this value, a JSON number stays exact when a program reads it as floating point.
 const MAX_BYTES: u64 = 1 << 53;
 /// Maximum length of each list of members.
 const MAX_MEMBERS: usize = 1_000;
@@ -276,9 +276,8 @@ impl PoolChange {
     }
 }
 
-/// Converts the registry's error for a request that changes a pool. If the pool does not exist, the registry reports
-/// an invalid field `pool`. This error fits only statements, so it is replaced by the error that there is no such
-/// pool.
+/// Converts the registry's error for a request that changes a pool. If the pool does not exist, the registry reports an
+/// invalid field `pool`. That error makes sense only for statements, so it is replaced by "no such pool".
 fn not_found(error: ServiceError, pool: &str) -> ServiceError {
     if error.code == ErrorCode::InvalidRequest {
         ServiceError::unknown_pool(pool)
@@ -287,8 +286,8 @@ fn not_found(error: ServiceError, pool: &str) -> ServiceError {
     }
 }
 
-/// Returns the pool with the change applied to it, except for its members. `present` is the existing pool; `None` = a
-/// new one. The error names all invalid values, also those of members.
+/// Returns the pool with the change applied, but leaves the members unchanged. `present` is the existing pool; `None` =
+/// a new pool. The error names all invalid values, including invalid members.
 fn apply_change(
     name: &PoolName,
     present: Option<PoolRecord>,

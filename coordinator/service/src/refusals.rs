@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of lines per minute in the audit log for the refused requests of one authenticated user.
 const MAX_LINES_OF_USER: u64 = 200;
-/// Maximum number of lines per minute in the audit log for the requests from one address that have no valid credential.
+/// Maximum number of lines per minute in the audit log for one address's requests without a valid credential.
 const MAX_LINES_OF_ADDRESS: u64 = 5;
 /// At most this many senders per minute get lines of their own in the audit log.
 const MAX_SENDERS: usize = 50;

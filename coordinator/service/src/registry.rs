@@ -105,8 +105,8 @@ impl RaftRegistry {
         self.view(|registry| registry.under_replicated(from, max_checked, max_found))
     }
 
-    /// Returns the session's epoch in which the result of an ended statement was written. `None` if the statement has
-    /// no result, or has not ended.
+    /// Returns the session epoch in which an ended statement's result was written. `None` if the statement has no
+    /// result, or has not ended.
     pub fn result_epoch(&self, job: JobId) -> Option<Epoch> {
         self.view(|registry| {
             let statement = registry.statement(job)?;

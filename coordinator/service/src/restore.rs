@@ -256,8 +256,8 @@ impl ActiveRestore<'_> {
     }
 }
 
-/// The registry collects the records of the backup separately until the restore completes. If the restore does not
-/// complete, this value makes the registry delete them. Otherwise they would stay in memory and in every snapshot
+/// The registry collects the backup's records separately until the restore completes. If the restore does not complete,
+/// dropping this value makes the registry delete the records. Otherwise they would stay in memory and in every snapshot
 /// until the next restore.
 struct AbandonOnDrop {
     service: Service,

@@ -12,18 +12,18 @@ use tokio::time::Instant;
 use super::caller::forbidden;
 use super::{Caller, READER, Role, Service, ServiceError};
 
-/// Maximum length of a grant as a text. Every node and every Spark server keeps all grants in memory.
+/// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
 
-/// Settings with this prefix say which tables the names in a catalog mean.
+/// Settings with this prefix define catalogs, and so decide which table a name refers to.
 const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
 
 /// Conditions for a list of grants. `None` matches all.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct GrantFilter<'a> {
-    /// Lists the rights that statements lacked while missing rights were only reported, instead of the granted ones.
+    /// True = lists missing rights instead of granted rights. Missing rights are recorded while they are only reported.
     pub missing: bool,
-    /// Only grants to this user, to the groups of this user's last login, and to everyone.
+    /// Only grants to this user, to the groups that the user had at the last login, and to everyone.
     pub user: Option<&'a str>,
     /// Only grants on this object, and on the schema, catalog or folder that contains it.
     pub object: Option<(&'a str, Naming)>,
@@ -115,7 +115,7 @@ impl Service {
     }
 
     /// Checks that the caller has the right `OWN` on the objects of these grants. Only Spark's catalog knows who has
-    /// created a table, so its creator uses SQL.
+    /// created a table, so a table's creator must use the SQL statements `GRANT` and `REVOKE` instead.
     async fn check_owns(&self, caller: &Caller, grants: &[Grant]) -> Result<(), ServiceError> {
         caller.may_run()?;
         self.catch_up(caller).await?;
@@ -134,7 +134,7 @@ impl Service {
         )))
     }
 
-    /// Refuses settings that would give the names of tables another meaning, while rights depend on these names.
+    /// Refuses settings that would make table names refer to other tables, because rights depend on these names.
     ///
     /// # Errors
     /// When the caller may not set one of the keys.
@@ -173,7 +173,7 @@ impl Service {
             .map(drop)
     }
 
-    /// Records the rights that statements have lacked since the last call, while missing rights are only reported.
+    /// Records the rights that statements have lacked since the last call. Applies if missing rights are only reported.
     pub async fn record_missing_rights(&self) {
         let missing: Vec<Grant> = self.view(|registry| {
             let reported = self.inner.spark_operations.missing_rights();
@@ -220,7 +220,7 @@ impl Service {
             };
         };
         if caller.administrator().is_some() {
-            // The rights of the other user count, as of that user's last statement.
+            // The administrator acts with the other user's rights, as they were at that user's last statement.
             let user = self.view(|registry| registry.user(caller.user().as_str()).cloned());
             let user = user.unwrap_or_default();
             return StatementAccess {
@@ -238,8 +238,8 @@ impl Service {
         }
     }
 
-    /// Checks that the caller may run programs: batches, and the files that they need. A program can read all that Spark
-    /// can read, so the rights on tables do not hold for it.
+    /// Checks that the caller may run batches and upload files for them. A batch's program can read everything that
+    /// Spark can read, so the rights on tables do not restrict the program.
     ///
     /// # Errors
     /// When the caller is a viewer, has a token that only reads tables, or lacks the right `CODE`, or there is no leader.

@@ -18,7 +18,7 @@ pub(super) fn session_id_of(user: &UserName, name: &str) -> Option<SessionId> {
         .ok()
 }
 
-/// Returns a UUID for a user name. It replaces the name in a session's id if the name would make the id too long.
+/// Returns a UUID for a user name. The UUID replaces the name in a session id that would otherwise be too long.
 fn short_user(user: &UserName) -> Uuid {
     Uuid::new_v5(&Uuid::NAMESPACE_OID, user.as_str().as_bytes())
 }
@@ -63,9 +63,9 @@ impl Service {
         })
     }
 
-    /// Returns the registry's id of the session that the caller means with `name`. That can only be a session that
-    /// `is_candidate` accepts. Sessions from before an upgrade may still have ids without a user's name: for these,
-    /// the name is the id.
+    /// Returns the registry's id of the session that the caller means by `name`. Considers only sessions that
+    /// `is_candidate` accepts. A session from before an upgrade may still have an id without a user name. The name of
+    /// such a session is its id.
     fn resolve(
         &self,
         caller: &Caller,

@@ -25,8 +25,8 @@ pub struct NewSession {
     pub conf: BTreeMap<String, String>,
     /// Idle timeout in minutes. 0 = the session is never closed, `None` = the cluster's setting.
     pub timeout_minutes: Option<u64>,
-    /// The path of the request, a line break, and its Idempotency-Key. So the same key with another path is another
-    /// request. Empty if the request has no such key.
+    /// The request's path and its Idempotency-Key, separated by a line break. So requests with the same key but
+    /// different paths are different requests. Empty if the request has no key.
     pub idempotency_key: String,
     /// Hash of the request's body, from [`super::body_hash`]; empty without an Idempotency-Key.
     pub body_hash: Vec<u8>,
@@ -66,7 +66,7 @@ pub struct SessionPage {
 const MAX_TIMEOUT_MINUTES: u64 = 527_040;
 /// Maximum number of session ids in an error message.
 const MAX_SHOWN_SESSIONS: usize = 5;
-/// If there are too many sessions, and none is closed automatically, clients are advised to try again after this time.
+/// The retry delay that is advised to clients if there are too many sessions and none will close automatically.
 const SESSION_RETRY_SECONDS: u64 = 10;
 /// Idle sessions are closed by a periodic check, at most this long after their timeout.
 const MAX_CLOSING_DELAY: Duration = Duration::from_secs(1);
@@ -302,8 +302,8 @@ impl Service {
         }
     }
 
-    /// The error when the maximum number of sessions is reached, or the part of it that one user can have. It names the
-    /// sessions in use that the caller may see, and when the next one is closed.
+    /// The error for too many sessions, in the cluster or for one user. The message names the sessions in use that the
+    /// caller may see, and says when the next idle session will be closed.
     pub(super) fn too_many_sessions(&self, caller: &Caller, rejection: &Rejection) -> ServiceError {
         let now_ms = self.now_ms();
         let (limit, share) = (rejection.limit, rejection.share);

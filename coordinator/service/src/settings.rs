@@ -21,9 +21,9 @@ impl Service {
         cluster_settings::views(&self.config(), self.effective_config().own())
     }
 
-    /// Changes settings: all that `changes` names, or none if there is an error. The value `None` resets a setting to
-    /// its default. When this returns, the changes are in force on this node. The other nodes follow as soon as they
-    /// have applied them.
+    /// Applies all `changes` to the settings, or none if there is an error. The value `None` resets a setting to its
+    /// default. When the call returns, the changes are in force on this node. The other nodes follow as soon as they
+    /// have applied the changes.
     ///
     /// Returns all settings, and whether anything has changed.
     ///

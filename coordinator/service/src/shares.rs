@@ -37,7 +37,7 @@ pub struct Holder {
     is_admin: bool,
 }
 
-/// A part of a limit. Dropped when it is no longer needed.
+/// A part of a limit that a caller holds. Dropping this value frees the part.
 #[derive(Debug)]
 pub struct Held {
     holder: Holder,
@@ -80,7 +80,7 @@ impl Holder {
             Limit::Streams => limits.open_streams as u64,
             Limit::Connections => limits.connections,
             Limit::RequestBytes => limits.request_bytes,
-            // The registry counts the stored files, and a node those that are arriving.
+            // The registry counts the stored files. Each node counts the files that are still arriving.
             Limit::UploadedBytes => self.config.batches.upload_bytes,
             // The registry counts the others.
             _ => u64::MAX,
@@ -135,7 +135,7 @@ impl Held {
         Ok(())
     }
 
-    /// Returns the same bytes. This part of the limit is held until they and all slices of them are dropped.
+    /// Returns the same bytes. This part of the limit stays held until the bytes and all their slices are dropped.
     pub fn until_dropped(self, bytes: Bytes) -> Bytes {
         Bytes::from_owner(HeldBytes { bytes, _held: self })
     }

@@ -22,16 +22,16 @@ pub struct StatementSnapshot {
     pub record: Arc<StatementRecord>,
     /// Current owner of the statement's session.
     pub owner: NodeId,
-    /// When the session last lost its Spark session (a reset) after the statement was accepted, in milliseconds since
-    /// the Unix epoch; 0 = never.
+    /// Time of the session's last reset (loss of its Spark session), in milliseconds since the Unix epoch. 0 if there
+    /// was no reset after the statement was accepted.
     pub reset_ms: u64,
     /// Progress and connection state, as this node knows them.
     pub live: LiveStatus,
     /// What the statement waits for, if anything.
     pub waiting_for: Option<WaitingFor>,
-    /// Whether the statement has ended and keeps its slot, because Spark still computes it.
+    /// Whether the statement has ended but keeps its slot, because Spark still computes the statement.
     pub is_spark_busy: bool,
-    /// What the statement has consumed so far; `None` if it had no tasks, or if nothing counts them.
+    /// What the statement has consumed so far; `None` if it had no tasks, or if its usage is not measured.
     pub usage: Option<Usage>,
     /// True if only the history still has the statement.
     pub is_past: bool,
@@ -47,7 +47,7 @@ pub struct SessionSnapshot {
     /// REST address of the node that owns the session; empty if this node is not registered.
     pub owner_http: String,
     pub counts: StatementCounts,
-    /// What the session has changed in Spark. `None` if this is nothing, or if nobody notes it.
+    /// What the session has changed in Spark. `None` if it has changed nothing, or if its changes are not recorded.
     pub spark_state: Option<Arc<SessionStateRecord>>,
     /// Statements that have not ended, in order of acceptance, at most 100.
     pub active: Vec<Arc<StatementRecord>>,
@@ -62,13 +62,13 @@ impl StatementSnapshot {
         self.record.state().has_ended()
     }
 
-    /// Whether a client can start to read the result: the statement has ended, or its rows are too many to be stored
-    /// and wait for their reader.
+    /// Whether a client can start to read the result. True if the statement has ended, or if it has too many rows to
+    /// store and waits for a client to read them.
     pub fn is_readable(&self) -> bool {
         self.has_ended() || self.live.waits_for_reader
     }
 
-    /// Whether Libra has the result. It does not if a Spark Connect client has read the result directly from Spark.
+    /// Whether Libra has the result. False if a Spark Connect client has read the result directly from Spark.
     pub fn has_result(&self) -> bool {
         self.record.state() == StatementState::Succeeded && self.record.forwarded.is_none()
     }

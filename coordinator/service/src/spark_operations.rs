@@ -1,5 +1,5 @@
 //! What Libra's plug-in in Spark reports about operations: their tasks, what they have consumed, and the table that
-//! they wait for. It is only in memory, and each node asks for itself.
+//! they wait for. Each node asks the plug-ins itself, and keeps the reports only in memory.
 //!
 //! **Invariant:** a Spark server is asked only while statements run on it, and for a moment afterwards. Without the
 //! plug-in, it is asked every 30 s.
@@ -20,11 +20,11 @@ use super::Service;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server that has no plug-in.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// A server is asked for this long after its last statement has ended, because its last numbers come late.
+/// How long a server is still polled after its last statement has ended. The final usage numbers arrive late.
 const LAST_NUMBERS: Duration = Duration::from_secs(3);
 /// An operation is forgotten this long after its last change, unless it still has tasks or waits.
 const KEPT_FOR: Duration = Duration::from_secs(600);
-/// Maximum number of ended operations that are kept of each server.
+/// Maximum number of ended operations that are kept per server.
 const MAX_ENDED: usize = 10_000;
 
 /// The known operations of each server, by id.
@@ -44,8 +44,8 @@ impl Known {
 }
 
 impl SparkOperations {
-    /// Stores operations that have changed on a server. `are_all`: the server has no others. Returns the ids of those
-    /// that have begun to wait for a table, or no longer wait for it.
+    /// Stores operations that have changed on a server. `are_all` is true if the server has no other operations.
+    /// Returns the ids of the operations that have started or stopped waiting for a table.
     fn put(
         &self,
         server: &str,
@@ -73,7 +73,7 @@ impl SparkOperations {
         waits_changed
     }
 
-    /// Rights that the known operations have lacked, while missing rights are only reported.
+    /// The rights that the known operations lacked. Applies while missing rights are reported but not enforced.
     pub(super) fn missing_rights(&self) -> Vec<GrantMessage> {
         let servers = self.0.lock();
         let known = servers.values().flat_map(BTreeMap::values);
@@ -112,7 +112,7 @@ struct Server {
 }
 
 impl Server {
-    /// Pushes changed pools at once, so that they also count for the tasks of running statements.
+    /// Pushes changed pools to Spark at once, so that the changes also apply to the tasks of running statements.
     async fn push_changes(&mut self) -> Result<(), SparkError> {
         if let Some(state) = self.client.state()
             && self.pushed != Some(state.revision)
@@ -186,7 +186,7 @@ impl Service {
     async fn ask(&self, name: &str, server: &mut Server) {
         let answer = server.client.operations(server.since).await;
         let are_all = server.since == 0;
-        // After an error, Spark may be another process, which numbers its changes anew.
+        // After an error, Spark may have restarted. A new Spark process numbers its changes from the start.
         server.since = 0;
         match answer {
             Ok(Some(answer)) => {

@@ -116,8 +116,8 @@ impl Service {
         }
     }
 
-    /// Subscribes to changes of a statement. A reset of its session counts, if it ends the statement. Other changes of the
-    /// session do not: in SHARED mode, every statement changes it.
+    /// Subscribes to changes of a statement, including a session reset that ends the statement. Other changes of the
+    /// session are ignored, because in SHARED mode every statement changes the session.
     pub fn waiter(&self, job: JobId) -> Waiter {
         self.inner.waiters.waiter(job, None)
     }

@@ -58,7 +58,7 @@ pub struct Submitted {
     pub replayed: bool,
     /// Time of a session reset that no client has been notified of, in milliseconds since the Unix epoch; 0 = none.
     pub session_reset_ms: u64,
-    /// Time of the session's last move to another Spark session, if this is its first statement since; 0 = none.
+    /// Time of the session's last move to another Spark session. 0 unless this is the first statement after a move.
     pub session_moved_ms: u64,
 }
 
@@ -310,8 +310,8 @@ impl Service {
                 };
                 let session = self.client_session(&id);
                 let is_live = session.is_some_and(|it| it.state().is_live());
-                // A live session already has its application. So no command to create the session is needed: to
-                // prepare this command would cost a commit.
+                // A live session already has its application. So the command that creates the session is left out,
+                // because preparing that command would cost a commit.
                 let create = if is_live && self.launches() {
                     None
                 } else {

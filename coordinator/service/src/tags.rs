@@ -5,7 +5,7 @@ use libra_api::FieldError;
 const MAX_TAGS: usize = 16;
 const MAX_TAG_CHARS: usize = 64;
 
-/// Refuses too many tags, and those that are empty or too long.
+/// Fails if there are too many tags, or if a tag is empty or too long.
 pub(super) fn check_tags(tags: &[String]) -> Result<(), FieldError> {
     let is_tag = |tag: &String| (1..=MAX_TAG_CHARS).contains(&tag.chars().count());
     if tags.len() <= MAX_TAGS && tags.iter().all(is_tag) {

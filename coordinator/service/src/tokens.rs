@@ -141,7 +141,7 @@ impl Service {
             let is_first = admins(registry).count() == 1;
             let valid = registry.tokens().filter(|token| {
                 let is_over = token.expires_at_ms != 0 && token.expires_at_ms <= now_ms;
-                // The next token of an administrator replaces the bootstrap token.
+                // The bootstrap token is no longer valid once another administrator's token has been created.
                 let has_ended = token.id == BOOTSTRAP && !is_first;
                 token.revoked_at_ms == 0 && !is_over && !has_ended
             });

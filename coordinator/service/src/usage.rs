@@ -36,11 +36,11 @@ impl Service {
         (measured.has_tasks || measured.usage.tasks > 0 || uses_tables).then_some(measured)
     }
 
-    /// Sums up what statements have consumed, for each user, pool or tag. The longest core time comes first.
+    /// Sums up what statements have consumed, for each user, pool or tag. Sorted by core time, longest first.
     ///
-    /// A statement counts on the day (UTC) of its end, and only whole days are selected: those with a time in
-    /// `period_ms`, in milliseconds since the Unix epoch. A caller who sees only their own statements gets only their own
-    /// usage.
+    /// A statement counts on the day (UTC) on which it ended. Every day that overlaps `period_ms` is included in full.
+    /// `period_ms` is in milliseconds since the Unix epoch. A caller who sees only their own statements gets only their
+    /// own usage.
     ///
     /// # Errors
     /// When there is no leader, or the history cannot be read.

@@ -1,6 +1,6 @@
-//! Finds out what statements wait for. Queued statements wait for their start: the registry and the state of the Spark
-//! endpoints say why. Running statements can wait for a table, or for a core that Spark still uses for statements that
-//! have ended: Libra's plug-in in Spark says so.
+//! Finds out what statements wait for. For a queued statement, the reason comes from the registry and the state of the
+//! Spark endpoints. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
+//! a table, or for a core that Spark still uses for an ended statement.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ impl Service {
         })
     }
 
-    /// The ended statements that Spark still computes, if a running statement has no core because of them.
+    /// If a running statement has no core because Spark still computes ended statements, returns those statements.
     fn waiting_for_core(
         &self,
         registry: &Registry,
@@ -108,7 +108,7 @@ impl Service {
     }
 }
 
-/// If a queued statement waits for a slot, and ended statements keep some, names these statements.
+/// If a queued statement waits for a slot that ended statements still hold, adds their ids to `waiting_for`.
 fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> WaitingFor {
     let Some(statement) = registry.statement(job) else {
         return waiting_for;

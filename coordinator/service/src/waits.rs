@@ -23,7 +23,7 @@ enum Topic {
 struct State {
     /// Notified when any token has changed.
     tokens: watch::Sender<()>,
-    /// Notified when any batch has changed, or a pool or another setting.
+    /// Notified when a batch, a pool or another setting has changed.
     batches: watch::Sender<()>,
     topics: HashMap<Topic, watch::Sender<()>>,
     closed: bool,
@@ -69,7 +69,7 @@ impl Waiters {
         self.state.lock().tokens.subscribe()
     }
 
-    /// Subscribes to changes of all batches, and of what decides which one is next.
+    /// Subscribes to changes of all batches, and of the pools and settings that decide which batch runs next.
     pub(super) fn batches(&self) -> watch::Receiver<()> {
         self.state.lock().batches.subscribe()
     }

@@ -41,7 +41,7 @@ pub fn main(arguments: ArgsOs) -> ExitCode {
         options.insert(0, "libra dev".into());
         return libra_dev::main(options);
     }
-    // Chooses the cryptography for all TLS connections. An error means that it has been chosen before.
+    // Chooses the crypto provider for all TLS connections. An error means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     match execute(cli.command) {
         Ok(code) => ExitCode::from(code),
@@ -67,7 +67,7 @@ fn execute(command: Command) -> Result<u8, Failure> {
 async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Serve(arguments) => Box::pin(serve::serve(arguments)).await,
-        // `main` runs it, because it needs no runtime.
+        // `main` runs this command itself, because the command needs no runtime.
         Command::Dev { .. } => Ok(()),
         Command::Client(command) => Box::pin(libra_cli::run(command)).await,
         Command::Completions(arguments) => completions::completions(arguments.shell),

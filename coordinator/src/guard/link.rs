@@ -111,8 +111,8 @@ impl GuardLink {
                     match guard.read_u8().await {
                         Ok(signal) if forwarded > 0 => exit_by_signal(signal),
                         Ok(_) => forwarded += 1,
-                        // The guard was killed. This process must end soon too: the node cannot start again while this
-                        // process runs.
+                        // The guard was killed. This process must end soon too, because it keeps the node from starting
+                        // again.
                         Err(_) => {
                             let signal = timeout(ORPHAN_EXIT_TIMEOUT, signals.next()).await;
                             exit_by_signal(signal.unwrap_or(SIGKILL));

@@ -1,4 +1,4 @@
-//! Metrics of the cluster, from this node's registry, and of this node's lease, clock and endpoints.
+//! Metrics of the cluster, read from this node's registry. Also metrics of this node's lease, clock and endpoints.
 
 use std::collections::BTreeMap;
 

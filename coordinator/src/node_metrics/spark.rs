@@ -6,13 +6,13 @@ use libra_actors::spark::CallObserver;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry};
 use tonic::Code;
 
-/// Upper limits of the buckets for the duration of calls, in seconds. They are that high because Spark takes minutes
+/// Upper limits of the buckets for the duration of calls, in seconds. The limits are high because Spark takes minutes
 /// to plan some queries.
 const BUCKETS: [f64; 12] = [
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 15.0, 60.0,
 ];
 
-/// All calls that Libra makes to Spark Connect. The metrics contain each call from the start, with the value 0.
+/// All calls that Libra makes to Spark Connect. The metrics list each call from startup on, initially as 0.
 const CALLS: [&str; 9] = [
     "AnalyzePlan",
     "Config",

@@ -25,7 +25,7 @@ const BUCKETS: [f64; 12] = [
     0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 15.0, 60.0, 300.0, 1800.0, 7200.0,
 ];
 
-/// Label for all errors from Spark. Spark has too many error classes to give each one its own label.
+/// The single label for all errors from Spark. Spark has too many error classes for one label per class.
 const SPARK_ERROR: &str = "SPARK";
 
 /// The counters and histograms of all pools.

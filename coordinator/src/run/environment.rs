@@ -27,7 +27,7 @@ use crate::upkeep::PortProbe;
 pub struct Environment<I> {
     /// Connections to the REST port. `None` = no REST.
     pub http: Option<Connections>,
-    /// Connections to each other port that this node has.
+    /// Connections to this node's remaining ports, by port.
     pub ports: BTreeMap<Port, I>,
     /// Advertised address of each port: `host:port`, or a URI for Flight SQL.
     pub addresses: BTreeMap<Port, String>,
@@ -35,11 +35,11 @@ pub struct Environment<I> {
     pub to_nodes: libra_raft::Dial,
     /// Connects to Spark.
     pub to_spark: Dial,
-    /// Checks whether a port of Spark accepts connections.
+    /// Checks whether a Spark server's port accepts connections.
     pub port_probe: PortProbe,
     /// Lock of the registry's folder. `None` = the registry locks the folder when it starts.
     pub lock: Option<DirLock>,
-    /// Disk of the registry's log in a simulation. `None` = a real one, with sled in the data directory.
+    /// The simulated disk for the registry's log. `None` = the log is on the real disk, in sled in the data directory.
     pub disk: Option<SimulatedDisk>,
 }
 
@@ -146,8 +146,8 @@ fn public_address(
     Address::new(configured.host(), port)
 }
 
-/// Returns `public`, this node's address, in the spelling of the list of peers: nodes compare addresses as text. If
-/// the list has no address with the same host and port for this node, returns `public` unchanged.
+/// Returns this node's address `public` as the list of peers spells it, because nodes compare addresses as text.
+/// Returns `public` unchanged if this node's entry in the list is missing or has another host or port.
 async fn address_among_peers(config: &Config, public: Address) -> Address {
     match config.cluster.peers.get(&config.node.id) {
         Some(listed) if is_same_address(listed, &public).await => listed.clone(),

@@ -139,8 +139,8 @@ pub async fn run(
     let environment = Environment::bind(&config, lock).await?;
     let folder = config.node.data_dir.clone();
     let started = |raft, service| {
-        // Only now it is certain that the folder belongs to Libra. To restrict access to many files takes long, so it
-        // is done in the background.
+        // Only now is it certain that the folder belongs to Libra. Restricting access to many files is slow, so it runs
+        // in the background.
         tokio::task::spawn_blocking(move || data_folder::restrict_access(&folder));
         started(raft, service);
     };

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::guard::ORPHAN_EXIT_TIMEOUT;
 
-/// A new process waits for the lock this much longer than an old process may need to exit ([`ORPHAN_EXIT_TIMEOUT`]).
+/// Extra time that a new process waits for the lock, beyond the old process's [`ORPHAN_EXIT_TIMEOUT`].
 const MARGIN: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 

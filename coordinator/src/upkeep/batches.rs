@@ -1,8 +1,8 @@
 //! Looks after batches and their files.
 //!
-//! The leader ends batches that have timed out or keep others from running, removes old ones from the registry, and replaces
-//! lost copies of logs and uploaded files. Each node deletes its own files that are no longer needed, and the oldest logs if
-//! all logs take too much room.
+//! The leader ends batches that have timed out or block other batches, and removes old batches from the registry. It
+//! also replaces lost copies of logs and uploaded files. Each node deletes its own files that are no longer needed. If
+//! the logs take too much space, the node also deletes the oldest logs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,14 +21,14 @@ use libra_service::{RaftRegistry, Service};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Interval between two looks for old batches and lost copies.
+/// Interval between two checks for old batches and lost copies.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 const CLEANING_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of batches in one command.
 const MAX_CHANGED: usize = 500;
 /// Maximum number of files that are copied in one sweep.
 const MAX_COPIED: usize = 32;
-/// Minimum age of files that are deleted. The registry may not know younger ones yet.
+/// Minimum age at which an unneeded file is deleted. The registry may not know a newer file yet.
 const MIN_AGE: Duration = Duration::from_hours(1);
 /// If batches wait and no program runs, a driver must find a machine within this time.
 const PLACING_TIMEOUT: Duration = Duration::from_mins(10);
@@ -95,7 +95,8 @@ impl Leader<'_> {
         is_applied
     }
 
-    /// Ends batches whose drivers find no machine, and so keep all others from running. Their programs have never run.
+    /// Ends batches that block all other batches because no machine has room for their drivers. The programs of these
+    /// batches have never run.
     async fn end_unplaced(&self, service: &Service) {
         let timeout_ms = u64::try_from(PLACING_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
         let since_ms = self.now_ms.saturating_sub(timeout_ms);
@@ -151,7 +152,7 @@ impl Leader<'_> {
         }
     }
 
-    /// Removes uploaded files that no batch has used for as long as the history is kept.
+    /// Removes uploaded files whose last use is older than the retention time of the history.
     async fn remove_old_files(&self, service: &Service) {
         let kept = service.config().history.time;
         let kept_ms = u64::try_from(kept.as_millis()).unwrap_or(u64::MAX);
@@ -236,12 +237,12 @@ pub(crate) async fn clean(
 struct Limits {
     /// The logs of ended batches.
     logs: u64,
-    /// The contents that the registry does not need.
+    /// The contents of uploads that the registry no longer refers to.
     contents: u64,
 }
 
-/// The order matters: first the files are listed, then this node catches up with the registry. So a file that the registry
-/// does not know then is not needed.
+/// The order matters: this node first lists the files, and then catches up with the registry. So if the registry does
+/// not know a listed file, the file is not needed.
 async fn clean_once(
     registry: &RaftRegistry,
     results: &ResultStore,
@@ -275,7 +276,7 @@ async fn clean_once(
             }
         }
     });
-    // The history keeps batches longer than the registry, with their logs.
+    // The history keeps batches longer than the registry does. A batch's log is kept for as long as the batch.
     let kept = history.known_batches(past.clone()).await;
     let kept: BTreeSet<BatchId> = kept
         .map_err(|error| error.to_string())?
@@ -296,8 +297,8 @@ async fn clean_once(
     Ok(removed)
 }
 
-/// Chooses the files to delete: those that are useless and old enough, and the oldest others as long as all together have
-/// more than `limit` bytes.
+/// Chooses the files to delete: first all useless files that are old enough, then the oldest of the remaining files
+/// until the rest take at most `limit` bytes.
 fn to_delete(
     mut files: Vec<StoredBatchFile>,
     limit: u64,

@@ -16,8 +16,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::leases::NodeLeases;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long an endpoint must be unreachable before its sessions move. Long enough for the other nodes to report the
-/// endpoint as unreachable too, if it is down.
+/// How long an endpoint must be unreachable before its sessions move. If the endpoint itself is down, this delay gives
+/// the other nodes time to report it as unreachable too.
 const MIN_OUTAGE: Duration = Duration::from_millis(2_500);
 
 /// Moves sessions to other nodes if this node has lost the connection to their Spark endpoint. Never returns.
@@ -34,7 +34,7 @@ pub(crate) async fn run(registry: RaftRegistry, leases: NodeLeases, endpoints: E
     }
 }
 
-/// The endpoints that this node cannot reach, each with the time when this began.
+/// The endpoints that this node cannot reach, each with the start time of its outage.
 #[derive(Debug, Default)]
 struct Outages(BTreeMap<String, Instant>);
 

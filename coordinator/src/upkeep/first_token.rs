@@ -20,8 +20,9 @@ const TOKEN_FILE: &str = "admin-token";
 const REQUEST_FILE: &str = "new-admin-token";
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Creates the first token, on the leader: a random one in a file, or the one in `libra.bootstrap-token`.
-/// Later, on every node, creates a new token if a file requests it. Returns if the cluster needs no tokens.
+/// On the leader, creates the first token: either a random token that is written to a file, or the token in
+/// `libra.bootstrap-token`. Later, on every node, creates a new token if a file requests one. This task ends if the
+/// cluster needs no tokens.
 ///
 /// A token from the configuration is also stored in the registry. So the cluster still requires tokens after the
 /// setting has been removed.

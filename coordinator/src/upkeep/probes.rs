@@ -23,8 +23,8 @@ const FIRST_ROUND_PAUSE: Duration = Duration::from_millis(20);
 const CONTEXT_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum duration of a call that checks whether the SparkContext of an endpoint runs.
 const CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
-/// An endpoint that has not answered for this long counts as down, even if its port is open. Even a full garbage
-/// collection is shorter.
+/// An endpoint that has not answered for this long counts as down, even if its port is open. A full garbage collection
+/// in Spark takes less time than this limit.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 const STOPPED: &str = "its SparkContext has stopped, and Spark must be restarted";
 const SILENT: &str = "Spark takes connections and answers nothing";

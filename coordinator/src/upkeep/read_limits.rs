@@ -10,7 +10,7 @@ use libra_raft::registry::Registry;
 use libra_service::{RaftRegistry, Service};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Interval between two checks. It is short, because the numbers of bytes may be a second old already.
+/// Interval between two checks. The interval is short, because the byte counts may already be a second old.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Checks the running statements again and again. Never returns.

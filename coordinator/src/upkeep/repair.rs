@@ -30,7 +30,7 @@ const MAX_COPIES: usize = 64;
 const PARALLEL_COPIES: usize = 8;
 /// Maximum number of statements that are checked in one call. There is a limit because the call locks the registry.
 const MAX_CHECKED: usize = 4096;
-/// Timeout for copying a file. For each [`MIN_BYTES_PER_SECOND`] in the file, one second is added.
+/// Base timeout for copying a file. One second is added for every [`MIN_BYTES_PER_SECOND`] bytes of the file.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_BYTES_PER_SECOND: u64 = 20 << 20;
 

@@ -1,7 +1,7 @@
 //! Commits the `GRANT` and `REVOKE` statements that run in Spark, and records missing rights, while this node is the
 //! leader.
 //!
-//! Spark cannot call Libra. So the leader asks each Spark server on which statements run for its requests.
+//! Spark cannot call Libra. So the leader polls for requests on each Spark server that runs statements.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A server is asked for this long after its last statement. So most requests are answered at once.
+/// How long a server is still polled after its last statement, so that most requests are answered at once.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 /// Pause after a failed call, for example if Spark has no plug-in.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// The task that asks a server, and when statements last ran there.
+/// The task that polls a server, and the time when the server last ran statements.
 struct Server {
     _task: AbortOnDropHandle<()>,
     busy_at: Instant,

@@ -1,5 +1,5 @@
-//! Continues sessions on other Spark servers, with the same state: when their server has ended or was restarted, and when
-//! it is drained.
+//! Continues sessions on other Spark servers, with the same state. A session moves when its server has ended, was
+//! restarted, or is drained.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
 //! run statements, so its sessions wait until an operator drains it.
@@ -44,9 +44,9 @@ struct Servers {
     registry: RaftRegistry,
     endpoints: Endpoints,
     options: ClientOptions,
-    /// Endpoints that refuse connections, each with the time when this began.
+    /// Endpoints that refuse connections, each with the time of the first refusal.
     refusing: BTreeMap<String, Instant>,
-    /// Endpoints that give no answer or run nothing, each with the time when this began.
+    /// Endpoints that give no answer or run nothing, each with the start time of its outage.
     silent: BTreeMap<String, Instant>,
     /// Endpoints that were warmed up since they last refused connections.
     warm: BTreeSet<String>,
@@ -102,7 +102,7 @@ impl Servers {
         Client::new(&endpoint, self.options).ok()
     }
 
-    /// This node's sessions on the endpoint whose state is kept.
+    /// This node's sessions that are on the endpoint and whose state Libra keeps.
     fn all_sessions(&self, endpoint: &str) -> Vec<SessionView> {
         let owned = self.registry.owned_sessions();
         let views = owned.iter().filter_map(|id| self.registry.session(id));
@@ -125,8 +125,8 @@ impl Servers {
         views
     }
 
-    /// Continues the sessions of a server that is back. Checks one session of each Spark application: if it is lost, so
-    /// are all others.
+    /// Continues the sessions of a server that is reachable again. Checks only one session per Spark application: if
+    /// Spark has lost that session, it has lost all sessions of the application.
     async fn continue_restarted(&self, endpoint: &str) {
         let Some(client) = self.client(endpoint) else {
             return;
@@ -151,8 +151,8 @@ impl Servers {
         }
     }
 
-    /// Moves the sessions away from a drained endpoint, between two statements. Those that would lose something stay.
-    /// If the server is down, all sessions move with the state that Libra has.
+    /// Moves each session away from a drained endpoint, between two statements. A session stays if it would lose state.
+    /// If the server is down, all sessions move, and keep the state that Libra has recorded.
     async fn empty(&self, endpoint: &str) {
         let Some(other) = self.endpoints.other_than(endpoint) else {
             return;
@@ -199,7 +199,7 @@ impl Servers {
         }
     }
 
-    /// Records what the session has changed last, and lets its server refuse further calls.
+    /// Records the session's latest state changes, and tells its server to refuse further calls for the session.
     async fn take_last_state(&self, view: &SessionView, spark: &SparkSession) -> bool {
         let changes = spark.state_changes(view.state.as_deref(), true).await;
         let Ok(change) = changes else {

@@ -14,9 +14,9 @@ use libra_raft::registry::SHARING_LEVEL;
 use libra_service::{MeasuredUsage, RaftRegistry, Service};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Interval between two looks at the numbers. Meanwhile, Spark reports them several times.
+/// Interval between two checks of the usage numbers. Spark reports the numbers several times per interval.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// If Spark has reported no tasks of a statement this long after its end, the statement had none. In milliseconds.
+/// Milliseconds to wait for Spark's report after a statement has ended. No report means that it had no tasks.
 const MAX_SILENCE_MS: u64 = 30_000;
 /// Spark forgets statements this long after their end, in milliseconds.
 const MAX_AGE_MS: u64 = 600_000;
@@ -64,7 +64,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: Service) {
             Proposed::Applied(_) => jobs.iter().for_each(|job| {
                 open.statements.remove(job);
             }),
-            // The same statements are recorded next time. If they were recorded now, that changes nothing.
+            // The next round records the same statements again. That is harmless if this attempt did succeed.
             failed => tracing::debug!(?failed, "the usage of statements is not recorded yet"),
         }
     }
@@ -88,8 +88,8 @@ struct OpenStatement {
 }
 
 impl OpenStatements {
-    /// End time and id of the first statement that may be missing here. More statements can still have ended in the
-    /// millisecond of the last one.
+    /// End time and id of the first statement that may not have been added yet. Other statements may have ended in the
+    /// same millisecond as the last added statement.
     fn next(&self, now_ms: u64) -> (u64, JobId) {
         let oldest_ms = now_ms.saturating_sub(MAX_AGE_MS);
         (self.last_end_ms.max(oldest_ms), JobId(0))
@@ -125,7 +125,7 @@ impl OpenStatements {
                 return age_ms < MAX_SILENCE_MS;
             };
             let before = statement.usage.replace(measured.usage);
-            // Spark may no longer be asked about tasks that it had at the last answer.
+            // `has_tasks` may be stale, because this node may have stopped polling Spark. So it expires.
             let has_tasks = measured.has_tasks && age_ms < MAX_AGE_MS;
             if !has_tasks && before == statement.usage && settled.len() < MAX_BATCH {
                 settled.push(StatementUsage {

@@ -15,7 +15,7 @@ const DAY_MICROS: i64 = 86_400_000_000;
 pub(super) enum Refusal {
     /// Spark has no type with this name.
     Type,
-    /// The type does not allow the value. Contains the allowed values, in words.
+    /// The value is not valid for its type. The string describes the allowed values.
     Value(String),
 }
 
@@ -73,7 +73,7 @@ pub(super) fn literal(name: &str, text: &str) -> Result<LiteralType, Refusal> {
     })
 }
 
-/// Parses a time with its offset from UTC. Java adds the name of the time zone in brackets, which is ignored.
+/// Parses a time with its offset from UTC. Ignores the time zone name that Java appends in brackets.
 fn instant(text: &str) -> Option<DateTime<chrono::FixedOffset>> {
     let text = text.trim();
     let text = text.split_once('[').map_or(text, |(time, _)| time);

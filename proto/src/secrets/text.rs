@@ -13,7 +13,7 @@ use super::names::is_secret;
 use crate::sql::{BEFORE_STATEMENTS, Kind, is_one_of, next_token};
 
 const QUOTES: [char; 3] = ['\'', '"', '`'];
-/// Maximum length of the user and the password in a URL together, in bytes.
+/// Maximum combined length of the user name and the password in a URL, in bytes.
 const PASSWORD_BYTES: usize = 512;
 
 /// Returns the text with its secrets replaced by [`REDACTED`].

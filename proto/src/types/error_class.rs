@@ -47,7 +47,7 @@ impl ErrorClass {
         Self::ALL.into_iter().find(|class| class.name() == name)
     }
 
-    /// The name of the class, as the REST API shows it.
+    /// The name of this error class in the REST API, such as `LIBRA_TIMEOUT`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Timeout => "LIBRA_TIMEOUT",

@@ -13,13 +13,13 @@ pub const RIGHTS: [(&str, Right); 6] = [
     ("PATH", Right::Path),
     ("CODE", Right::Code),
 ];
-/// Everybody has what is granted to this name.
+/// A grant to this name applies to all users.
 pub const EVERYONE: &str = "everyone";
 /// Spark's own catalog.
 const DEFAULT_CATALOG: &str = "spark_catalog";
 const GROUP: &str = "group ";
 
-/// How to read the name of an object if no word such as `SCHEMA` stands before it.
+/// How to read the name of a grant's table, schema or catalog if no word such as `SCHEMA` stands before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Naming {
     /// As in SQL: `sales.orders` is a table in Spark's own catalog. The command line uses this.
@@ -71,7 +71,7 @@ impl Grant {
     /// stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
     ///
     /// # Errors
-    /// When one of the three is not allowed.
+    /// When `right`, `object` or `to` is not valid.
     pub fn parse(right: &str, object: &str, to: &str, naming: Naming) -> Result<Self, GrantError> {
         let error = |field, allowed| GrantError { field, allowed };
         let right = Right::parse(right).ok_or(error(
@@ -112,7 +112,7 @@ impl Grant {
     /// The object as [`Naming::Full`] reads it. Empty for `CODE`.
     pub fn full_name(&self) -> String {
         let object = self.object();
-        // Without its word, a schema inside a schema would be read as a table.
+        // Without the keyword `SCHEMA`, the name of a nested schema would be read as a table's name.
         let needs_word = self.kind() == ObjectKind::Schema && self.name.len() > 2;
         match object.split_once(' ') {
             Some((_, name)) if self.kind() != ObjectKind::Table && !needs_word => name.to_owned(),
@@ -129,7 +129,7 @@ impl Grant {
         }
     }
 
-    /// The object as after `ON` in SQL. Empty for `CODE`.
+    /// The object as it is written after `ON` in SQL. Empty for `CODE`.
     pub fn object(&self) -> String {
         let mut text = match self.kind() {
             ObjectKind::Catalog => "CATALOG ".to_owned(),
@@ -150,7 +150,7 @@ impl Grant {
         text
     }
 
-    /// The grant as in SQL, without the first word.
+    /// The grant as it is written in SQL, without the leading `GRANT`.
     pub fn text(&self) -> String {
         let object = match self.object() {
             object if object.is_empty() => object,
@@ -159,7 +159,7 @@ impl Grant {
         format!("{}{object} TO {}", self.right().label(), self.to)
     }
 
-    /// Whether this grant gives the right that `needed` names, to a user with these groups.
+    /// Whether this grant gives the right in `needed` to the user in `needed`. `groups` are that user's groups.
     pub fn covers(&self, needed: &Self, groups: &[String]) -> bool {
         let gives = self.right == needed.right || self.right() == Right::Own;
         gives && self.applies_to_user(&needed.to, groups) && self.applies_to_object(needed)
@@ -199,7 +199,7 @@ impl Naming {
     }
 }
 
-/// The text after a prefix, which can be in upper or lower case.
+/// The text after `prefix`. The prefix is matched case-insensitively.
 fn after<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
     let (first, rest) = text.split_at_checked(prefix.len())?;
     first.eq_ignore_ascii_case(prefix).then(|| rest.trim())
@@ -211,7 +211,7 @@ fn parse_principal(text: &str) -> Option<String> {
     let (prefix, name) = if let Some(group) = after(text, "group:").or(after(text, GROUP)) {
         (GROUP, group)
     } else if let Some(user) = after(text, "user:") {
-        // Such a name would give the right to more than one user.
+        // A user name must not look like `everyone` or a group, because the right would then go to many users.
         (
             "",
             Some(user).filter(|it| *it != EVERYONE && !it.starts_with(GROUP))?,

@@ -1,8 +1,8 @@
-//! How limits are divided between users. The registry divides the limits of the cluster, and each node its own.
+//! How limits are divided between users. The registry divides the cluster's limits. Each node divides its own limits.
 
-/// A whole limit, in the unit of `user-share`.
+/// 100% of a limit, in thousandths, which is the unit of `user-share`.
 const WHOLE: u64 = 1_000;
-/// The reserve for administrators is this part of a limit.
+/// The reserve for administrators is the limit divided by this number.
 const RESERVE_DIVISOR: u64 = 10;
 
 /// How much of `limit` one user can hold, at least 1. `share` is the setting `libra.limits.user-share`, in thousandths.

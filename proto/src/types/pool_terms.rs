@@ -1,4 +1,4 @@
-//! What pools say about their statements: who may send them, and how much each one may use.
+//! The rules that a pool sets for its statements: who may submit them, and how much each statement may use.
 
 use crate::registry::{Members, StatementError, StatementLimit, StatementRecord};
 

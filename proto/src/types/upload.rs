@@ -34,7 +34,7 @@ impl<'a> UploadReference<'a> {
     /// Checks the name and the hash.
     ///
     /// # Errors
-    /// When the reference can be that of no file.
+    /// When the name or the hash is not valid.
     pub fn check(&self) -> Result<(), InvalidId> {
         self.name.parse::<FileName>()?;
         match self.sha256 {

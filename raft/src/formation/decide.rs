@@ -49,7 +49,7 @@ pub(super) enum Step {
     Wait { reason: String },
     /// Form a group with these members.
     Initialise { members: BTreeMap<u64, Peer> },
-    /// Ask the node at this address to let this node join its group.
+    /// Join the group by asking the node at this address.
     Join { address: String },
     /// Give up, because the configuration does not fit the group.
     Refuse { reason: String },

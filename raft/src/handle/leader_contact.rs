@@ -1,7 +1,7 @@
 //! Records when this node last received a message from the leader.
 //!
-//! openraft reports a silent leader until another node is elected. This node sends no requests to a silent leader,
-//! because the responses may never come.
+//! openraft keeps naming a silent node as the leader until another node is elected. This node sends no requests to a
+//! silent leader, because the responses may never come.
 
 use std::time::Duration;
 

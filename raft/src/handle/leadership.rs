@@ -22,8 +22,8 @@ pub(crate) const READ_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Keeps [`Inner::leadership`] up to date until the node stops.
 pub(crate) async fn watch_leadership(inner: Arc<Inner>, heartbeat: Duration) {
     let mut metrics = inner.raft.metrics();
-    // `metrics` changes with each log entry, the server metrics only rarely. So the loop waits for the server metrics
-    // where it can. openraft publishes them first, so `metrics` may still be old after a change.
+    // `metrics` changes with each log entry, but `server` changes rarely. So the loop waits for `server` where it can.
+    // openraft updates `server` first, so `metrics` may still be stale after a change.
     let mut server = inner.raft.server_metrics();
     let mut known = None;
     while !inner.is_stopped() {
@@ -42,8 +42,8 @@ pub(crate) async fn watch_leadership(inner: Arc<Inner>, heartbeat: Duration) {
             let is_current = metrics.vote == server.vote
                 && metrics.state == server.state
                 && metrics.current_leader == server.current_leader;
-            // Whether it is enough to wait for the server metrics. It is not while `metrics` is still old. Nor is it
-            // for a new leader until a quorum has answered it, because only `metrics` shows the answers.
+            // Waiting for `server` is enough, except in two cases: `metrics` is still stale, or this node is a new
+            // leader that no quorum has answered yet. Only `metrics` shows those answers.
             let is_settled = is_current && (led.is_some() || metrics.state != ServerState::Leader);
             (led, is_settled)
         };

@@ -197,8 +197,8 @@ impl Handle {
         self.inner.leadership.subscribe()
     }
 
-    /// If this node leads: the previous leader, and for how long that leader had no quorum before this node was
-    /// elected. `None` if this time is not known for sure.
+    /// If this node leads, returns the previous leader and how long that leader had no quorum before this node was
+    /// elected. `None` if this duration is not known for sure.
     pub fn predecessor(&self) -> Option<Predecessor> {
         let up = self.inner.started.elapsed();
         self.inner.succession.predecessor(up)

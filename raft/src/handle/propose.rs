@@ -133,7 +133,7 @@ impl Inner {
         let command = Arc::new(command);
         loop {
             match self.write(&command, deadline).await? {
-                // The node was just elected, or has just lost leadership. Another attempt soon shows which.
+                // The node was just elected, or has just lost leadership. The next attempt shows which is the case.
                 Attempt::NotLeading(None) if self.leads() && pause(deadline).await => {
                     self.check_running()?;
                 }

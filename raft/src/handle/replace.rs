@@ -71,7 +71,7 @@ impl Handle {
         else {
             return;
         };
-        // Only if the node `next` still follows the dead leader. Otherwise, `next` has already voted in another
+        // Nominates `next` only if it still follows the dead leader. Otherwise, `next` has already voted in another
         // election.
         if is_dead(&position) {
             tracing::info!(node_id = next, "the leader has crashed: electing another");
@@ -82,7 +82,7 @@ impl Handle {
 }
 
 impl Inner {
-    /// Handles a transfer of leadership: lets another node be elected although the previous leader's lease lasts.
+    /// Handles a transfer of leadership: allows an election even though the previous leader's lease has not expired.
     pub(crate) async fn end_vote_lease(
         &self,
         request: TransferLeaderRequest,

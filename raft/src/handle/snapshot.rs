@@ -33,8 +33,8 @@ impl Handle {
         let deadline = Instant::now() + limit;
         let mut next = *newest.borrow_and_update();
         let mut written = false;
-        // A snapshot that was already being written when the request came may cover less than `wanted`. Then another
-        // one is requested.
+        // A snapshot that was already being written when the request came may cover less than `wanted`. In that case,
+        // the loop requests another snapshot.
         while next <= wanted {
             let triggered = inner.raft.trigger().snapshot().await;
             triggered.map_err(|_| SnapshotError::Stopped)?;

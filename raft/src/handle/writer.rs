@@ -18,7 +18,7 @@ use crate::store::Raft;
 use crate::store::codec::CHUNK_BYTES;
 use crate::type_config::{ClientWriteError, Fatal, LogId, Proposal, TypeConfig};
 
-/// Maximum number of commands in the queue. When it is full, callers wait.
+/// Maximum number of commands in the queue. When the queue is full, callers wait.
 const MAX_QUEUED_COMMANDS: usize = 1024;
 /// Maximum number of log entries that are appended but not applied yet. At this limit, new commands gather for the
 /// next entry.

@@ -32,7 +32,7 @@ enum Verdict {
     /// The node is a member, but its address has changed, or its store id was not known before.
     Moved,
     Add,
-    /// The node has the id and address of a member, but another, empty store: the member's store was wiped.
+    /// The node has a member's id and address, but a new, empty store. So the member's store was wiped.
     Replace,
     Refuse {
         reason: String,

@@ -1,6 +1,6 @@
-//! Repairs the membership without a request from an operator. Every node keeps its list of the members' addresses up
-//! to date. The leader also corrects its own address, and finishes changes that a previous leader has left half done.
-//! And it gives a vote to each learner that is in its configured list of peers.
+//! Repairs the membership without a request from an operator. Every node keeps its list of the members' addresses up to
+//! date. The leader also corrects its own address, finishes changes that a previous leader has left half done, and
+//! promotes each learner that is in the leader's configured list of peers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

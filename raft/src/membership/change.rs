@@ -15,7 +15,7 @@ use crate::type_config::{ChangeMembers, Peer, RaftMetrics};
 /// the change is committed.
 const MAX_CAUGHT_UP_LAG: u64 = 200;
 
-/// Of all voters except this node, the one with the longest log.
+/// The voter with the longest log, not counting this node.
 fn successor(metrics: &RaftMetrics) -> Option<u64> {
     let matched = |id: &u64| metrics.replication.as_ref()?.get(id).copied().flatten();
     let voters = metrics.membership_config.voter_ids();
@@ -86,9 +86,9 @@ impl Inner {
         }
     }
 
-    /// Waits until a learner has caught up with the log. Returns `None` if the learner can now get its vote.
-    /// Otherwise, returns the response to the request for the vote: for example, the learner already has a vote, or
-    /// has not caught up in time.
+    /// Waits until a learner has caught up with the log. Returns `None` if the learner can now be promoted to a voter.
+    /// Otherwise, returns the response to the promotion request: for example, that the node is a voter already, or has
+    /// not caught up in time.
     pub(crate) async fn wait_caught_up(
         &self,
         node_id: NodeId,
@@ -148,7 +148,7 @@ impl Inner {
             return ChangeResponse::Refused(reason);
         }
         if node_id == self.me() {
-            // This node is the leader, so it hands over leadership first. The next leader removes it.
+            // The node to remove is this leader, so it first hands over leadership. The next leader removes this node.
             return match successor(&metrics) {
                 Some(next) => match self.transfer_here(NodeId(next), deadline).await {
                     ChangeResponse::Index(_) => self.not_leading(),

@@ -79,8 +79,8 @@ fn eligible_voters(metrics: &RaftMetrics, lease: Duration) -> BTreeSet<u64> {
         .collect()
 }
 
-/// The eligible voter with the next higher id than `tried`, the voter that was tried last. After the highest id, the
-/// lowest one follows. `None` if no voter is eligible.
+/// The next eligible voter after `tried` in order of ids, wrapping around after the highest id. `tried` is the voter
+/// that was tried last. `None` if no voter is eligible.
 fn next_leader(tried: u64, eligible_voters: &BTreeSet<u64>) -> Option<u64> {
     let after = eligible_voters.range(tried.saturating_add(1)..).next();
     after.or(eligible_voters.first()).copied()

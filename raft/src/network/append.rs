@@ -1,5 +1,5 @@
-//! Sends log entries to a follower, one request at a time. Entries that are appended while a request has no answer go
-//! together into the next request. This costs both nodes less than many small requests.
+//! Sends log entries to a follower, one request at a time. While a request waits for its answer, new entries are
+//! collected for the next request. One large request costs both nodes less than many small ones.
 //!
 //! **Invariant:** at most one request is unanswered. So requests to a slow follower do not pile up in the memory of
 //! either node. If an answer does not come, the stream fails soon after [`ANSWER_TIMEOUT`].
@@ -80,8 +80,8 @@ pub(super) async fn next_answer(
     gate: &SendGate,
 ) -> Result<Option<wire::AppendResponse>, NoAnswer> {
     loop {
-        // Whether a request is waiting for its answer now. If not, the timeout below is no failure: a request may have
-        // been sent shortly before the timeout. The loop then waits for its answer once more, with the full timeout.
+        // The timeout below is a failure only if a request already waits for its answer now. A request that is sent
+        // later may have had too little time, so the loop waits for its answer again, with the full timeout.
         let owed = gate.awaits_answer.load(Ordering::Relaxed);
         match tokio::time::timeout(ANSWER_TIMEOUT, answers.message()).await {
             Ok(Ok(answer)) => {

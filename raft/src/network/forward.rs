@@ -1,5 +1,5 @@
-//! Sends requests to other nodes. Proposals, membership changes and requests for a read index go to the leader, hello
-//! requests to any node.
+//! Sends requests to other nodes. Proposals, membership changes and requests for a read index go to the leader. Hello
+//! requests can go to any node.
 //!
 //! **Invariant:** no request is sent twice. If the leader may have received a request but did not answer, the outcome
 //! is unknown, never "not done".
@@ -26,8 +26,8 @@ use crate::error::ProposeError;
 pub(crate) enum Attempt<T> {
     /// The leader's answer.
     Answer(T),
-    /// The request had no effect: the node does not lead, or could not be reached. If that node knows the leader, this
-    /// contains the leader's id.
+    /// The request had no effect: the contacted node does not lead, or could not be reached. Contains the leader's id
+    /// if the contacted node knows the leader.
     NotLeading(Option<NodeId>),
 }
 

@@ -37,8 +37,8 @@ pub(super) enum SendError {
     Malformed(#[from] Malformed),
 }
 
-/// Sends a snapshot and waits until the receiver has installed it. Returns the receiver's vote. Fails if there is no
-/// progress for `limit`.
+/// Sends a snapshot and waits until the receiver has installed it. Returns the receiver's vote. Fails if the transfer
+/// stalls for longer than `limit`.
 pub(super) async fn send(
     mut client: RaftClient<Channel>,
     envelope: wire::Envelope,

@@ -16,7 +16,7 @@ pub(super) struct BatchIndex {
     pub(super) launched: u64,
     /// The same number by user.
     pub(super) launched_by: BTreeMap<String, u64>,
-    /// Number of queued batches by pool, and there by user.
+    /// Number of queued batches, by pool and then by user.
     pub(super) queued: BTreeMap<String, BTreeMap<String, u64>>,
     /// Number of batches that have not ended, by pool.
     pub(super) pools: BTreeMap<String, u64>,
@@ -24,7 +24,7 @@ pub(super) struct BatchIndex {
     pub(super) deadlines: BTreeSet<(u64, BatchId)>,
     /// Ended batches by the time of their end.
     pub(super) ended: BTreeSet<(u64, BatchId)>,
-    /// Size of the programs of the batches that have not ended, and of the others, in bytes.
+    /// Total size of the programs, in bytes: `live_bytes` for unfinished batches, `ended_bytes` for ended batches.
     pub(super) live_bytes: u64,
     pub(super) ended_bytes: u64,
     /// Number of files and unfinished batches that need a content, by its SHA-256.

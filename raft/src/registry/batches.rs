@@ -25,7 +25,7 @@ const MIN_RETENTION_MS: u64 = 3_600_000;
 /// A log or an uploaded file with too few copies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingCopy {
-    /// The ended batch whose log it is. `None` = the content of an uploaded file.
+    /// The ended batch whose log lacks a copy. `None` = the content of an uploaded file lacks a copy.
     pub batch: Option<BatchId>,
     /// The SHA-256 of a content. Empty for logs.
     pub sha256: Vec<u8>,
@@ -61,8 +61,8 @@ impl Registry {
         })
     }
 
-    /// Whether the user must leave the next driver to others: the user has their share of the drivers
-    /// (`libra.limits.user-share`), and a batch of somebody who has less is queued.
+    /// Whether the user must leave the next driver to others. That is the case if the user has reached their share of
+    /// the drivers (`libra.limits.user-share`), and another user who is below the share has a queued batch.
     pub(super) fn must_leave_driver(&self, user: &str) -> bool {
         let settings = self.records.settings.unwrap_or_default();
         let share = user_share(self.max_launched_batches(), settings.user_share.into());
@@ -82,10 +82,11 @@ impl Registry {
         open.map(|(_, users)| users)
     }
 
-    /// The batches whose drivers find no machine, and so keep queued batches from starting; at most as many as are queued.
+    /// The batches whose drivers find no machine, and so keep queued batches from starting. Returns no more batches
+    /// than are queued.
     ///
-    /// Such a driver has waited since `since_ms`, and no program has run since then. As long as programs run, the driver may
-    /// only wait for their memory.
+    /// Such a driver has waited since `since_ms`, and no program has run since then. While programs run, a driver may
+    /// simply be waiting for the memory that those programs use.
     pub fn unplaced_batches(&self, since_ms: u64) -> Vec<Arc<BatchRecord>> {
         let queued: u64 = self.open_queues().flat_map(BTreeMap::values).sum();
         if queued == 0 || self.launched_batches() < self.max_launched_batches() {
@@ -153,7 +154,8 @@ impl Registry {
         due.map(|(_, id)| *id).take(limit).collect()
     }
 
-    /// The ended batches that can be removed, at most `limit`, oldest end first. The settings for statements apply.
+    /// The ended batches that can be removed, at most `limit`, in the order in which they ended. Batches use the same
+    /// retention settings as statements.
     pub fn retirable_batches(&self, now_ms: u64, limit: usize) -> Vec<BatchId> {
         let index = &self.index.batches;
         let is_due = self.past_retention(index.ended.len(), now_ms);
@@ -197,7 +199,7 @@ impl Registry {
         self.records.files.values()
     }
 
-    /// The content with this SHA-256, as far as a file or an unfinished batch needs it.
+    /// The content with this SHA-256; `None` if no file or unfinished batch needs the content.
     pub fn content(&self, sha256: &[u8]) -> Option<&ContentRecord> {
         self.records.contents.get(sha256)
     }
@@ -225,8 +227,8 @@ impl Registry {
         lengths.values().sum()
     }
 
-    /// Finds contents, and logs of ended batches, with too few copies; at most `limit`. Those without a reachable copy
-    /// are left out.
+    /// Finds at most `limit` file contents and logs of ended batches that have too few copies. A content or log without
+    /// a reachable copy is left out.
     pub fn missing_copies(&self, limit: usize) -> Vec<MissingCopy> {
         let up: Vec<NodeId> = self.up_nodes().map(|node| NodeId(node.node_id)).collect();
         let contents = self.records.contents.values().zip(0_u64..);
@@ -257,7 +259,7 @@ impl Registry {
     }
 
     /// The reachable nodes among `holders`, and another node for a further copy. `None` if there are enough copies, if
-    /// none can be reached, or if no other node is up.
+    /// no copy can be reached, or if no other node is up.
     fn shortage_of(
         &self,
         holders: &[Holder],
@@ -275,8 +277,8 @@ impl Registry {
         Some((reachable, **target))
     }
 
-    /// Chooses the nodes that store the log of a running batch: those that do so far, as far as they work, and others
-    /// up to the wanted number. `turn` spreads the logs.
+    /// Chooses the nodes that store the log of a running batch. Keeps the reachable nodes of `so_far`, and adds other
+    /// nodes up to the wanted number. `turn` selects the first node to try, which spreads the logs.
     pub fn log_nodes_for(&self, so_far: &[Holder], turn: u64) -> Vec<u64> {
         let kept = so_far.iter().filter(|holder| self.is_reachable(holder));
         let mut chosen: Vec<u64> = kept.map(|holder| holder.node_id).collect();

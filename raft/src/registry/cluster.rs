@@ -52,9 +52,8 @@ impl Registry {
         self.index.owned.get(&node.0).map_or(0, BTreeSet::len)
     }
 
-    /// The node that gets the next session on this endpoint: of the nodes that are UP, the one with the fewest
-    /// sessions, or the lowest id if several have equally few. A node that cannot reach the endpoint is only chosen if
-    /// no node can reach it. `None` if no node is UP.
+    /// The node that gets the next session on this endpoint: the UP node with the fewest sessions. In a tie, the lowest
+    /// id wins. A node that cannot reach the endpoint is only chosen if no node can reach it. `None` if no node is UP.
     pub fn placement(&self, endpoint: &str, unreachable: &[Unreachable]) -> Option<NodeId> {
         let barred = |node| {
             let mut pairs = unreachable.iter();

@@ -166,8 +166,8 @@ impl Registry {
         endpoint.taken < slots && room_in_pool(limits, in_pool) > 0
     }
 
-    /// Whether a statement is queued that waits only for a free slot on the endpoint. New statements must be queued behind
-    /// it.
+    /// Whether a queued statement waits only for a free slot on the endpoint. New statements must be queued behind such
+    /// a statement.
     pub(super) fn has_waiting(&self, endpoint: &str) -> bool {
         self.index.endpoints.get(endpoint).is_some_and(|endpoint| {
             endpoint.pools.iter().any(|(pool, usage)| {

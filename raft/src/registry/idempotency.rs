@@ -9,7 +9,7 @@ use super::state::Registry;
 /// Maximum number of Idempotency-Keys of removed statements and batches. A million keys take about 100 MB. If there are more, the
 /// oldest ones are removed.
 const MAX_PAST_KEYS: usize = 1_000_000;
-/// How long Idempotency-Keys of removed statements and batches are kept if the settings have no value, in milliseconds: one day.
+/// How long Idempotency-Keys of removed statements and batches are kept by default, in milliseconds: one day.
 const DEFAULT_KEY_RETENTION_MS: u64 = 86_400_000;
 
 /// The Idempotency-Key was used with another request body before.

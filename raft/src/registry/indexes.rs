@@ -96,7 +96,7 @@ pub(super) struct Indexes {
     pub(super) deadlines: BTreeSet<(u64, JobId)>,
     /// Ended statements by the time of their end.
     pub(super) ended: BTreeSet<(u64, JobId)>,
-    /// Ended statements with their usage, by the time when it was recorded.
+    /// Ended statements whose usage is recorded, by the time when the usage was recorded.
     pub(super) with_usage: BTreeSet<(u64, JobId)>,
     /// Sessions that are neither closed nor failed.
     pub(super) live_sessions: BTreeSet<String>,

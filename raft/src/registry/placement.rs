@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 /// Number of sessions of each node that is UP.
 pub(super) type Load = BTreeMap<u64, usize>;
 
-/// The node with the fewest sessions, or the lowest id if several have equally few. A `barred` node is only chosen if
-/// all nodes are barred, because a session needs an owner. `None` if there are no nodes.
+/// The node with the fewest sessions. In a tie, the lowest id wins. A `barred` node is only chosen if all nodes are
+/// barred, because a session needs an owner. `None` if there are no nodes.
 pub(super) fn place(load: &Load, barred: impl Fn(u64) -> bool) -> Option<u64> {
     let order = |(node, sessions): &(&u64, &usize)| (barred(**node), **sessions, **node);
     load.iter().min_by_key(order).map(|(node, _)| *node)

@@ -116,7 +116,7 @@ impl Registry {
         self.records.tokens.get(id)
     }
 
-    /// Granted rights, and those that were only missing, sorted by their texts.
+    /// The rights that were granted or are known to be missing, sorted by their texts.
     pub fn grants(&self) -> impl Iterator<Item = &GrantRecord> {
         self.records.grants.values()
     }
@@ -150,8 +150,8 @@ impl Registry {
         self.records.applications.get(id)
     }
 
-    /// The application on standby that a new session with these settings gets, preferably one that is ready. `None` if
-    /// no application on standby has these settings.
+    /// The standby application for a new session with these settings. An application that is ready is preferred. `None`
+    /// if no standby application has these settings.
     pub(super) fn standby(&self, conf: &BTreeMap<String, String>) -> Option<&ApplicationRecord> {
         let fitting = self.applications().filter(|application| {
             application.session_id.is_empty()
@@ -184,7 +184,7 @@ impl Registry {
         self.records.sessions.get(id.as_str()).map(Arc::as_ref)
     }
 
-    /// The state of the session's Spark session; `None` if it has not changed since it was opened.
+    /// The stored state of the session's Spark session; `None` if nothing has changed since the Spark session opened.
     pub fn session_state(&self, id: &SessionId) -> Option<&Arc<SessionStateRecord>> {
         self.records.session_states.get(id.as_str())
     }
@@ -374,8 +374,8 @@ impl Registry {
         since
     }
 
-    /// The statements to which these operations belong, as far as the operations may still run. Their ids are those
-    /// that Spark knows.
+    /// The statements to which these operations belong. Only operations that may still run are considered. `operations`
+    /// contains the ids that Spark knows.
     pub fn jobs_of_operations(&self, operations: &[String]) -> BTreeSet<JobId> {
         let running = self.running_statements();
         let running = running.map(|statement| (statement.job, &statement.operation_id));

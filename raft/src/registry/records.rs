@@ -47,7 +47,7 @@ pub(super) const MAX_INLINE_BYTES: u64 = 128 << 20;
 const REATTACH_TIMEOUT_MS: u64 = 300_000;
 
 /// How long an operation waits for its client after the client's node has restarted, was removed or is DOWN, in
-/// milliseconds. Only for operations whose client cannot reattach.
+/// milliseconds. This timeout applies only if the client cannot reattach.
 const RECONNECT_TIMEOUT_MS: u64 = 10_000;
 
 /// The id of the only session in SHARED mode.
@@ -195,7 +195,7 @@ pub(super) fn abandoned_ms(statement: &StatementRecord) -> Option<u64> {
 }
 
 /// Whether a running statement holds a slot. Streaming queries hold none, nor do statements that wait to run again. An
-/// operation holds no slot either if Spark has finished it, and only its result still waits for the client.
+/// operation also holds no slot once Spark has finished it, even if its result still waits for the client.
 pub fn holds_slot(statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
     let is_done = forwarded.is_some_and(|it| it.is_finished || it.starts_stream);

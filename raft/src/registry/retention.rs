@@ -18,8 +18,9 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
 
 impl Registry {
-    /// The statements whose timeout has passed, at most `limit`, the longest overdue first. After them, the statements
-    /// that have run longer than their pools allow. Statements that are being ended already are left out.
+    /// Returns at most `limit` overdue statements. Statements whose timeout has passed come first, starting with the
+    /// longest overdue. Statements that have run longer than their pools allow come next. Statements that are being
+    /// ended already are left out.
     pub fn overdue(&self, now_ms: u64, limit: usize) -> Vec<JobId> {
         let due = self
             .index
@@ -112,15 +113,15 @@ impl Registry {
         records.map(Arc::clone).collect()
     }
 
-    /// At most `limit` ended statements with their usage, in the order in which it was recorded. `from` is the time of
-    /// the record and the job id of the first one.
+    /// At most `limit` ended statements, in the order in which their usage was recorded. `from` is the recording time
+    /// and the job id of the first statement.
     pub fn usage_from(&self, from: (u64, JobId), limit: usize) -> Vec<Arc<StatementRecord>> {
         let with_usage = self.index.with_usage.range(from..).take(limit);
         let records = with_usage.filter_map(|(_, job)| self.records.statements.get(job));
         records.map(Arc::clone).collect()
     }
 
-    /// End time and job id of the statement that ended first; `None` if no statement has ended.
+    /// End time and job id of the oldest ended statement in the registry, if any. Only the history has older ones.
     pub fn first_ended(&self) -> Option<(u64, JobId)> {
         self.index.ended.first().copied()
     }
@@ -181,8 +182,8 @@ impl Registry {
     }
 
     /// Returns a function that says whether an ended statement or session has exceeded its retention. The function
-    /// takes the position of the statement or session in the list of all `n_ended` ended ones, oldest first, and its
-    /// end time.
+    /// takes the record's position and its end time. The position counts among all `n_ended` ended records, oldest
+    /// first.
     pub(super) fn past_retention(
         &self,
         n_ended: usize,

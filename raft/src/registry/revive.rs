@@ -124,7 +124,7 @@ fn launched_anew(old: &ApplicationRecord, session: &SessionRecord, now: u64) -> 
     }
 }
 
-/// Returns the settings of the backup. Their version follows the version of this cluster's settings.
+/// Returns the backup's settings. Their version is set to one above the version of this cluster's settings.
 fn settings(present: &Records, backup: Option<Settings>) -> Option<Settings> {
     let version = present.settings.map_or(0, |settings| settings.version);
     let next = backup.map(|settings| Settings {

@@ -13,8 +13,8 @@ pub struct Registry {
     pub(super) index: Indexes,
     /// The newest feature level that this build knows. This field is not part of the replicated state.
     pub(super) known_level: u32,
-    /// Registry time and log index of the last change of settings, pools, grants or users. Not part of the replicated
-    /// state: after a snapshot, it is the position of the snapshot.
+    /// Registry time and log index of the last change of settings, pools, grants or users. This field is not part of
+    /// the replicated state. After a snapshot is restored, the field holds the snapshot's position.
     pub(super) settings_changed_at: (u64, u64),
 }
 

@@ -32,8 +32,8 @@ impl Registry {
         with_limit.collect()
     }
 
-    /// The limit of its pool that a statement has exceeded; `None` if there is none. `read_bytes` = how much the
-    /// statement has read so far, 0 if this is not known.
+    /// The pool limit that the statement has exceeded; `None` if it has exceeded no limit. `read_bytes` is how much the
+    /// statement has read so far, or 0 if the amount is unknown.
     pub(super) fn exceeded_limit(
         &self,
         statement: &StatementRecord,
@@ -59,7 +59,7 @@ impl Registry {
         })
     }
 
-    /// The running statements in pools with a certain limit. Without such a pool, this is fast.
+    /// The running statements in the pools for which `has_limit` is true. Returns quickly if there is no such pool.
     fn running_in(
         &self,
         has_limit: fn(&PoolRecord) -> bool,
@@ -72,7 +72,7 @@ impl Registry {
     }
 }
 
-/// Whether the limits of its pool count for the statement: it runs, and nobody has stopped it yet.
+/// Whether the pool's limits apply to the statement: the statement runs, and nobody has stopped it yet.
 fn is_limited(statement: &StatementRecord) -> bool {
     statement.state() == StatementState::Running && holds_slot(statement) && !has_intent(statement)
 }

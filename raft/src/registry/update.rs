@@ -98,8 +98,8 @@ impl Registry {
         self.records.statements.insert(job, Arc::new(statement));
     }
 
-    /// Frees the operation id of the new statement `to`: if an ended statement has the same operation id, the ended
-    /// statement gets another one. This only happens if Spark has never received the operation of the ended statement.
+    /// Frees the operation id that the new statement `to` needs. If an ended statement has the same operation id, the
+    /// ended statement gets a different id. Such a clash only occurs if Spark never received the earlier operation.
     pub(super) fn give_up_operation(&mut self, to: &StatementRecord) {
         let Some(job) = self.by_operation(&operation_key(to)) else {
             return;

@@ -78,7 +78,7 @@ impl Registry {
         waiting
     }
 
-    /// The reason why the statement waits. If there are several reasons, the one that will last longest.
+    /// The reason why the statement waits. If there are several reasons, returns the reason that will last longest.
     fn wait_reason(&self, statement: &StatementRecord) -> WaitReason {
         let pool = self.records.pools.get(&statement.pool);
         let endpoint = self.index.endpoints.get(&statement.endpoint);

@@ -142,8 +142,8 @@ fn entry_bytes() -> u64 {
     u64::from(slot.bytes)
 }
 
-/// A killed process may have written data without a sync. After the next start, a power cut must not lose the data
-/// that this start has found.
+/// A killed process may have written data without a sync. If the next start finds that data, a later power cut must not
+/// lose it.
 #[tokio::test]
 async fn what_is_found_at_the_start_is_durable() {
     let dir = tempfile::tempdir().unwrap();

@@ -63,8 +63,8 @@ impl Flusher {
         self.send(Waiter::Append { next, flushed }).await
     }
 
-    /// Waits until everything that was written so far is durable, and all earlier waiters have their answer. If that
-    /// includes a vote, waits until the marker has the vote too.
+    /// Waits until everything that was written so far is durable, and all earlier waiters have their answer. If `vote`
+    /// is given, also waits until the marker has this vote.
     pub(crate) async fn barrier(&self, vote: Option<Vote>) -> io::Result<()> {
         let (done, answer) = oneshot::channel();
         self.send(Waiter::Barrier { vote, done }).await?;
@@ -157,7 +157,7 @@ impl FlusherTask {
         Ok(())
     }
 
-    /// Calls the fatal hook, which should end the process. If it returns, all waiting writes fail.
+    /// Calls the fatal hook, which should end the process. If the hook returns, all waiting writes fail.
     fn give_up(&self, error: FatalError, group: impl Iterator<Item = Waiter>) {
         self.on_fatal.call(&error);
         for waiter in group {

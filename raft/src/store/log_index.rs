@@ -69,8 +69,8 @@ impl LogIndex {
         start..wanted.end.min(self.end()).max(start)
     }
 
-    /// The longest range from the start of `range` whose entries have at most `max_bytes` together. Contains at least
-    /// one entry, even if that is larger.
+    /// The longest prefix of `range` whose entries total at most `max_bytes`. The prefix contains at least one entry,
+    /// even if that entry is larger than `max_bytes`.
     pub(crate) fn head(&self, range: Range<u64>, max_bytes: u64) -> Range<u64> {
         let mut bytes = 0;
         let mut end = range.start;

@@ -29,7 +29,7 @@ use super::stats::LogStats;
 use crate::options::MAX_READ_BYTES;
 use crate::type_config::{Entry, IoFlushed, LogId, LogState, TypeConfig, Vote};
 
-/// The committed index is written to the store after this many more log entries.
+/// The committed index is written to the store each time it has advanced by this many log entries.
 const COMMITTED_INTERVAL: u64 = 256;
 
 const VOTE: &str = "vote";
@@ -287,8 +287,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let next = last_log_id.map_or(0, |id| id.index + 1);
         // First wait until all pending appends are answered, because their entries may be removed now. Then update the
-        // marker, which says how long the log must be, and only then shorten the log. In the opposite order, a crash
-        // between the two would look like a loss of data.
+        // marker, which says how long the log must be, and only then shorten the log. If the log were shortened first,
+        // a crash before the marker's update would look like a loss of data.
         self.inner.flusher.barrier(None).await?;
         let marker = Arc::clone(&self.inner.marker);
         TypeConfig::spawn_blocking(move || marker.lower_floor(next)).await??;

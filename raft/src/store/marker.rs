@@ -109,8 +109,8 @@ impl Marker {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Writes to the file up to which index the log is durable. From then on, the log store must have the log up to
-    /// this index.
+    /// Writes the log's durable index to the marker file. From then on, the log store must have the log up to this
+    /// index.
     pub(crate) fn raise_floor(&self) -> io::Result<()> {
         // Read `durable` inside `update`. An older value could undo a call of `lower_floor` that has happened
         // meanwhile.

@@ -119,8 +119,8 @@ impl SnapshotDir {
         self.files.lock().last().cloned()
     }
 
-    /// Index up to which the log can be purged, exclusive, because the older of the two snapshots covers this part.
-    /// `None` if there are fewer than two snapshots.
+    /// Index up to which the log can be purged, exclusive. The older of the two snapshots covers the log up to this
+    /// index. `None` if there are fewer than two snapshots.
     pub(crate) fn purgeable(&self) -> Option<u64> {
         let files = self.files.lock();
         (files.len() == KEPT_SNAPSHOTS).then(|| files.first().map_or(0, SnapshotFile::next_index))

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// Upper bounds of the histogram's classes, in microseconds. They range from a disk whose cache survives a power cut,
-/// which syncs fast, to a disk that hangs.
+/// Upper bounds of the histogram's buckets, in microseconds. The lowest bounds suit a fast disk whose cache survives a
+/// power cut. The highest bounds suit a disk that hangs.
 const BOUNDS_US: [u64; 14] = [
     250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 10_000_000,
 ];
-/// Number of newest durations that are kept. Under load, this is the last second or two.
+/// Number of recent durations that are kept. Under load, they cover the last second or two.
 const MAX_RECENT_SYNCS: usize = 1024;
 
 /// Statistics about the durations of the log's syncs.
@@ -81,8 +81,8 @@ impl SyncRecorder {
     }
 
     pub(crate) fn read(&self) -> SyncTimes {
-        // Read the classes before the total count. Otherwise, a sync that ends meanwhile could make the sum of the
-        // classes larger than the count.
+        // Read the buckets before the total count. Otherwise, a sync that ends meanwhile could make the sum of the
+        // buckets larger than the count.
         let mut sum = 0;
         let classes = BOUNDS_US.iter().zip(&self.classes);
         let at_most = classes.map(|(bound, class)| {

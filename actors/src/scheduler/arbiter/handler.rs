@@ -182,9 +182,9 @@ fn decide(me: &Me, state: &mut State) {
     };
 }
 
-/// Handles the outcome of a batch of grants. The pools read the statements of the batch again, and the next
-/// round starts. After an unknown outcome, the next round starts later, so that a committed batch is applied by
-/// then. If the batch is applied even later, no harm is done, because `apply` checks each grant.
+/// Handles the outcome of a batch of grants. The pools read the statements of the batch again, and the next round
+/// starts. If the outcome is unknown, the next round is delayed, so that the batch has time to be applied. A batch that
+/// is applied even later does no harm, because `apply` checks each grant.
 async fn granted(me: &Me, state: &mut State, result: &Proposed) {
     if let Phase::Granting { jobs, .. } = std::mem::replace(&mut state.phase, Phase::Idle) {
         refresh_pools(state, jobs);

@@ -27,7 +27,7 @@ pub(crate) enum Message {
     },
     /// Outcome of the pending batch of grants.
     Granted(Proposed),
-    /// The delay before the restart of this pool's actor is over: start it.
+    /// Start this pool's actor: its restart delay is over.
     StartPool(String),
     /// Crash the actor of this pool, for tests.
     CrashPool(String),
@@ -40,7 +40,7 @@ pub(crate) struct Changes {
     pub(crate) jobs: BTreeMap<String, Vec<JobId>>,
     /// Statements that the registry no longer has. Their pool is unknown.
     pub(crate) forgotten: Vec<JobId>,
-    /// Sessions that have opened or closed, so that their statements may start now, or no longer.
+    /// Sessions that have opened or closed. Only the statements of an open session may start.
     pub(crate) sessions: Arc<[SessionId]>,
     /// Whether slots, scheduling orders or pools have changed.
     pub(crate) settings: bool,

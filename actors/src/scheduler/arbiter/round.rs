@@ -53,7 +53,7 @@ impl Round {
             .collect()
     }
 
-    /// Records that the pool was asked for candidates.
+    /// Records that this round waits for the queued statements that the pool would start next.
     pub fn await_pool(&mut self, pool: &str) {
         self.awaited.insert(pool.to_owned());
     }

@@ -3,8 +3,8 @@
 //!
 //! PURE: no runtime, no clock, no network; times are arguments.
 //!
-//! **Invariant:** an operation is sent to Spark again only with its own id, only if the server remembers ids,
-//! only if no response of it was ever received, and only while Spark certainly still remembers it
+//! **Invariant:** an operation is sent to Spark again only with its own id, and only if three conditions hold. The
+//! server remembers ids. No response to the operation was ever received. Spark certainly has not forgotten the id yet
 //! ([`Limits::resend_within_ms`]).
 
 mod repeats;

@@ -23,9 +23,9 @@ impl Repeats {
         self.responses = self.responses.saturating_add(1);
     }
 
-    /// Records a failure. Returns for how long, in ms, every attempt has failed in the same way after the same number
-    /// of responses. `answered`: whether Spark has answered with an error. A failure without an answer, such as a lost
-    /// connection, counts only if this attempt has received responses.
+    /// Records a failure. Returns how long (in ms) the attempts have kept failing in the same way. "The same way"
+    /// includes the number of responses before the failure. `answered` is true if Spark has answered with an error. A
+    /// failure without an answer, such as a lost connection, counts only if this attempt has received responses.
     pub(super) fn note(&mut self, answered: bool, now_ms: u64) -> u64 {
         let this = (answered, std::mem::take(&mut self.responses));
         let counts = answered || this.1 > 0;

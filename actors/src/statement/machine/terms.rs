@@ -4,8 +4,8 @@
 
 use libra_proto::registry::StatementError;
 
-/// Time limits of the statement machine. The defaults rely on a guarantee of Spark: it keeps an operation
-/// without a client for at least 5 minutes.
+/// Time limits of the statement machine. The defaults rely on Spark's guarantee to keep an operation for at least 5
+/// minutes while no client is attached.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// If a statement never arrived in Spark, Libra may send it again, but only until this much time has passed

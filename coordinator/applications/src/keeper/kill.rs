@@ -26,8 +26,8 @@ pub(super) struct Killing {
 }
 
 impl Killing {
-    /// Starts the next attempt, unless one is running or the last one was started less than [`RETRY_INTERVAL`] ago.
-    /// Returns true when the driver is gone.
+    /// Starts the next attempt to kill the driver, unless the previous attempt still runs or began less than
+    /// [`RETRY_INTERVAL`] ago. Returns true when the driver is gone.
     pub(super) async fn has_killed(&mut self, config: &Config, submission: String) -> bool {
         match self.task.take() {
             Some(task) if task.is_finished() => return task.await.unwrap_or(false),

@@ -15,8 +15,8 @@ use crate::attempt::Attempt;
 use crate::command::{self, Order};
 
 impl Keeper {
-    /// Launches an application. `failures`: how many of its drivers have died while they started. If the application
-    /// cannot be launched, returns the change that ends it.
+    /// Launches an application. `failures` is the number of its drivers that have died during startup. If the
+    /// application cannot be launched, returns the change that ends it.
     pub(super) async fn launch(
         &mut self,
         config: &Config,
@@ -89,7 +89,7 @@ pub fn new_secret() -> String {
     format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
 }
 
-/// The CAs that a driver must trust to reach this cluster's REST port; empty = those of Java.
+/// The CAs that a driver must trust to reach this cluster's REST port. Empty if Java's default CAs are enough.
 pub fn certificates(config: &Config) -> String {
     let tls = &config.tls;
     // If there is a separate certificate for connections between nodes, the certificate of the REST port is from a

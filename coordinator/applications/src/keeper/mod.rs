@@ -32,7 +32,7 @@ use super::decide::{self, Act, Observed, REPORT_TIMEOUT};
 
 /// Interval between two checks of all applications.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Interval between two checks of all applications on a node that launches none.
+/// Replaces [`INTERVAL`] on a node that launches no applications.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -149,8 +149,7 @@ impl Keeper {
         }
     }
 
-    /// Drops what is no longer needed about applications that the registry no longer has, or that another node looks
-    /// after.
+    /// Drops data that this node no longer needs, because the application has left the registry or has another keeper.
     fn forget_others(&mut self, all: &[Application]) {
         let known = all.iter().map(|it| (it.record.id.as_str(), it.is_kept));
         let known: BTreeMap<&str, bool> = known.collect();
@@ -169,7 +168,7 @@ impl Keeper {
             .retain(|id, _| known.get(id.as_str()) == Some(&true));
     }
 
-    /// Tries to connect to each driver that this node looks after, and records since when this fails.
+    /// Tries to connect to each driver that this node looks after, and records when the connections began to fail.
     async fn probe_ports(&mut self, all: &[Application]) {
         let kept = all.iter().filter(|application| application.is_kept);
         let probes = kept.filter_map(|application| {
@@ -299,8 +298,8 @@ impl Keeper {
         is_gone.then(|| Change::RemoveApplication(RemoveApplication { id }))
     }
 
-    /// Proposes a change of an application. Returns whether the registry has applied it. If not, the application has
-    /// changed in the meantime or there is no leader: the next check decides again.
+    /// Proposes a change of an application. Returns whether the registry has applied the change. A proposal fails if
+    /// the application has changed meanwhile or if there is no leader. The next check then decides again.
     async fn propose(&self, change: Change) -> bool {
         match self.registry.propose(change).await {
             Proposed::Applied(_) => true,

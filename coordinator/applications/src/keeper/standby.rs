@@ -16,8 +16,8 @@ use uuid::Uuid;
 use super::{Application, Keeper};
 use crate::decide;
 
-/// When a session has taken a standby application, a new one is launched after this delay, because the first statement
-/// of the session has priority.
+/// Delay before Libra replaces a standby application that a session has taken. The delay gives priority to the
+/// session's first statement.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 

@@ -6,7 +6,7 @@ use libra_config::{DeployMode, Launch};
 
 use super::{ClusterManager, Conf, Progress, set};
 
-/// The plug-in's jar in the images of Libra and Spark.
+/// Location of the plug-in's jar in the container images of Libra and Spark.
 const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark-pools.jar";
 
 pub(super) struct Kubernetes;
@@ -41,7 +41,7 @@ impl ClusterManager for Kubernetes {
         command.into_iter().map(str::to_owned).collect()
     }
 
-    /// The settings for the access to Kubernetes.
+    /// Returns the settings that are needed to access Kubernetes.
     fn kill_conf(&self, launch: &Launch) -> Conf {
         let mut conf = launch.conf.clone();
         conf.retain(|key, _| key.starts_with("spark.kubernetes."));

@@ -32,7 +32,7 @@ pub(super) trait ClusterManager: Sync {
         None
     }
 
-    /// Reads from the output of spark-submit how far the driver has started.
+    /// Reads the driver's startup progress from the output of spark-submit.
     fn progress(&self, _output: &str) -> Progress {
         Progress::default()
     }
@@ -80,9 +80,9 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Reads the progress from the output of spark-submit. `id_mark` is the text before the driver's id. `state` has
-    /// two parts: the text before the driver's state, and the state that means that the driver waits for a resource.
-    /// `waits_for` is the name of this resource.
+    /// Reads the progress from the output of spark-submit. `id_mark` is the text before the driver's id. The argument
+    /// `state` has two texts. The first one stands before the driver's status in the output. The second one is the status
+    /// of a driver that waits for the resource `waits_for`.
     fn read(output: &str, id_mark: &str, state: (&str, &str), waits_for: &str) -> Self {
         let (state_mark, waiting) = state;
         let id = last_after(output, id_mark).unwrap_or_default();

@@ -15,8 +15,7 @@ impl ClusterManager for Standalone {
         launch.limit_cores(conf);
     }
 
-    /// The worker that runs the driver downloads the jar. Workers do not trust Libra's CA, so the URL is used only
-    /// without HTTPS.
+    /// The worker that runs the driver downloads the jar. Workers do not trust Libra's CA, so an HTTPS URL is not used.
     fn jar<'a>(&self, mode: DeployMode, url: &'a str) -> Option<&'a str> {
         (mode == DeployMode::Cluster && url.starts_with("http://")).then_some(url)
     }
@@ -38,7 +37,7 @@ impl ClusterManager for Standalone {
         command.map(str::to_owned).into()
     }
 
-    /// Looks for the text with which the master answers if the driver has already ended.
+    /// Looks for the master's message that the driver has already ended.
     fn is_gone(&self, _: bool, output: &str) -> bool {
         output.contains("finished or does not exist")
     }

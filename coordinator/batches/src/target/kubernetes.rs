@@ -18,12 +18,12 @@ const SCHEME: &str = "k8s://";
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const NAMESPACE: &str = "spark.kubernetes.namespace";
 const SERVICE_ACCOUNT: &str = "spark.kubernetes.authenticate.driver.serviceAccountName";
-/// The images of drivers, the most specific setting first.
+/// The settings that name the driver's container image. The most specific setting comes first.
 const IMAGES: [&str; 2] = [
     "spark.kubernetes.driver.container.image",
     "spark.kubernetes.container.image",
 ];
-/// Settings with the access of the coordinator to Kubernetes: a file with a token, the token itself, and a file with CAs.
+/// Settings for the coordinator's access to Kubernetes: a token file, the token itself, and a CA file.
 const TOKEN_FILE: &str = "spark.kubernetes.authenticate.submission.oauthTokenFile";
 const TOKEN: &str = "spark.kubernetes.authenticate.submission.oauthToken";
 const CA_FILE: &str = "spark.kubernetes.authenticate.submission.caCertFile";
@@ -31,7 +31,7 @@ const SPARK_HOME: &str = "/opt/spark";
 /// Memory of the user's program, and of everything else in the pod.
 const DRIVER_MEMORY: (&str, &str) = ("spark.driver.memory", "1g");
 const OVERHEAD: (&str, &str) = ("spark.driver.memoryOverhead", "512m");
-/// Settings of the operator for the pod, as `spark-submit` reads them.
+/// Pod settings that the operator can set. They have the same meaning as for `spark-submit`.
 const PULL_SECRETS: &str = "spark.kubernetes.container.image.pullSecrets";
 const VARIABLES: &str = "spark.kubernetes.driverEnv.";
 const SECRET_VARIABLES: &str = "spark.kubernetes.driver.secretKeyRef.";
@@ -70,7 +70,7 @@ impl Kubernetes {
         })
     }
 
-    /// A request with the present token: Kubernetes replaces tokens every hour.
+    /// Builds a request with the current token, because Kubernetes replaces tokens every hour.
     fn request(&self, method: Method, url: &str) -> RequestBuilder {
         let conf = &self.launch.conf;
         let own = format!("{ACCOUNT}/token");
@@ -94,14 +94,14 @@ impl Target for Kubernetes {
         let request = self.request(Method::POST, &self.pods).json(&pod);
         let response = request.send().await.map_err(unknown)?;
         let status = response.status();
-        // The pod exists if the answer to the last request was lost.
+        // A conflict means that an earlier request has created the pod, but its answer was lost.
         if status.is_success() || status == StatusCode::CONFLICT {
             return Ok(name);
         }
         let answer: Value = response.json().await.unwrap_or_default();
         let message = answer["message"].as_str().unwrap_or_default();
         let text = format!("Kubernetes answers {status}: {message}");
-        // Without enough quota, Kubernetes answers 403. That can change, like errors of the server.
+        // Kubernetes answers 403 if the quota is used up. Like a server error, a 403 can be temporary.
         let is_final = status == StatusCode::BAD_REQUEST
             || status == StatusCode::UNPROCESSABLE_ENTITY
             || status == StatusCode::NOT_FOUND;
@@ -139,8 +139,8 @@ impl Target for Kubernetes {
     }
 }
 
-/// The name of the pod. Another cluster of Libra in this namespace can have a batch with the same number, so the name also
-/// has the launch's tag.
+/// The pod's name. It includes the launch's tag, because another Libra cluster in the same namespace can have a batch
+/// with the same number.
 fn name(order: &Order) -> String {
     format!("libra-{}-{}-{}", order.batch, order.attempt, order.tag)
 }
@@ -200,7 +200,7 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
             "labels": {
                 "app.kubernetes.io/managed-by": "libra",
                 "libra-batch": order.batch,
-                // The network policies of Libra and of its metastore let drivers in by this label.
+                // The network policies of Libra and of its metastore use this label to let drivers in.
                 "spark-role": "driver",
             },
         },
@@ -212,7 +212,7 @@ fn pod(launch: &Launch, order: &Order) -> Result<Value, String> {
             "containers": [{
                 "name": "spark-kubernetes-driver",
                 "image": image,
-                // The image's own entry point runs these as they are.
+                // The image's entry point runs these arguments unchanged.
                 "args": command,
                 "env": environment,
                 "resources": {

@@ -20,7 +20,7 @@ const PROCESS: &str = "process";
 
 pub(super) struct Local {
     spark_home: PathBuf,
-    /// Each driver has a folder of its own in this one, and deletes it at its end.
+    /// The parent of the drivers' folders. Each driver deletes its own folder when it ends.
     folder: PathBuf,
 }
 
@@ -99,7 +99,7 @@ impl Target for Local {
     }
 }
 
-/// Removes the folders of drivers that were killed. Those of drivers that still run are their working directories.
+/// Removes the folders that killed drivers have left. A folder stays if a process uses it as its working directory.
 fn remove_leftovers(folder: &Path) {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let in_use: Vec<PathBuf> = entries(Path::new("/proc"))
@@ -122,7 +122,7 @@ fn process_id(submission: &str) -> Option<u32> {
     (on == machine()).then(|| process.parse().ok())?
 }
 
-/// Identifies this machine since its last start.
+/// An id of this machine that changes with each reboot.
 fn machine() -> String {
     let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     id.trim().to_owned()

@@ -25,8 +25,8 @@ pub(crate) struct Order {
     pub(crate) batch: String,
     /// Number of the launch. It is part of names that must differ between launches.
     pub(crate) attempt: u32,
-    /// Hex digits that differ between launches, also between those of two clusters. If the same launch is submitted again,
-    /// it has the same tag.
+    /// Hex digits that identify the launch, even across clusters. A repeated submission of the same launch has the same
+    /// tag.
     pub(crate) tag: String,
     /// Environment variables of the driver. They contain its secret.
     pub(crate) environment: BTreeMap<String, String>,
@@ -34,7 +34,7 @@ pub(crate) struct Order {
     pub(crate) coordinators: Vec<String>,
     /// Path or URL of the plug-in's jar.
     pub(crate) jar: String,
-    /// Spark settings of the user's program. The cluster manager reserves the memory that they name.
+    /// Spark settings of the user's program. The cluster manager reserves the memory that these settings ask for.
     pub(crate) conf: BTreeMap<String, String>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum DriverState {
     /// It waits for memory or cores.
     Waiting,
     Running,
-    /// It has ended, or the cluster manager does not know it. The text says how, as far as that is known.
+    /// The driver has ended, or the cluster manager does not know it. The text says how the driver ended, if known.
     Gone(String),
 }
 
@@ -77,7 +77,7 @@ pub(crate) trait Target: Send + Sync {
     /// Asks the cluster manager to end a driver.
     async fn kill(&self, submission: &str);
 
-    /// Removes what the cluster manager keeps of a driver that has done its work.
+    /// Removes the cluster manager's record of a driver that has done its work.
     async fn forget(&self, _submission: &str) {}
 
     /// The memory of each machine that drivers share with executors, in MiB. Empty if that is not known.

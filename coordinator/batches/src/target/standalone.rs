@@ -1,5 +1,5 @@
-//! Spark's own cluster manager, called Standalone. Its master has a submission server, which takes a driver within
-//! milliseconds, because no JVM is started for it.
+//! Spark's own cluster manager, called Standalone. Its master has a submission server. This server accepts a driver
+//! within milliseconds, because a submission starts no JVM.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ const DRIVER_MEMORY: (&str, &str) = ("spark.driver.memory", "1g");
 
 pub(super) struct Standalone {
     client: Client,
-    /// URLs of the submission servers. Of several masters, one is active.
+    /// URLs of the submission servers, one for each master. Only one master is active at a time.
     servers: Vec<String>,
     /// URLs of the masters' pages that list their workers.
     worker_lists: Vec<String>,
@@ -127,7 +127,7 @@ fn servers(launch: &Launch) -> Vec<String> {
     urls(launch, PORT, "/v1/submissions")
 }
 
-/// A URL for each master. `port` is a setting and its default.
+/// Returns a URL for each master. `port` has the name of the port's setting and the default port.
 fn urls(launch: &Launch, port: (&str, &str), path: &str) -> Vec<String> {
     let master = launch.master.as_deref().unwrap_or_default();
     let hosts = master.strip_prefix(SCHEME).unwrap_or_default().split(',');
@@ -143,7 +143,7 @@ fn submission(order: &Order) -> Value {
     let memory = order.conf.get(DRIVER_MEMORY.0);
     let mut properties = BTreeMap::from([
         ("spark.app.name", order.batch.as_str()),
-        // The worker reserves this memory. The user's program gets it, and the driver's own JVM needs almost none.
+        // The worker reserves this memory. The user's program gets the memory; the driver's own JVM needs almost none.
         (
             DRIVER_MEMORY.0,
             memory.map_or(DRIVER_MEMORY.1, String::as_str),
@@ -157,7 +157,7 @@ fn submission(order: &Order) -> Value {
     properties.insert("spark.driver.extraJavaOptions", &options);
     json!({
         "action": "CreateSubmissionRequest",
-        // The master does not compare it with its own version.
+        // The master does not compare this version with its own.
         "clientSparkVersion": "4.0.0",
         "appResource": order.jar,
         "mainClass": CLASS,
@@ -185,7 +185,7 @@ fn state(answer: &Answer) -> DriverState {
     }
 }
 
-/// An error with its causes. The first text alone does not say why a connection failed.
+/// Formats an error with its causes. The outermost message alone does not say why a connection failed.
 fn causes(error: &reqwest::Error) -> String {
     let mut text = error.to_string();
     let mut source = std::error::Error::source(error);

@@ -155,7 +155,7 @@ fn persist(temporary: NamedTempFile, path: &Path, replace: bool) -> Result<(), A
     folder.map_err(AdminError::file("sync", path))
 }
 
-/// Checks a whole backup file, and returns its summary. Errors contain `name` instead of the path of `file`.
+/// Checks a whole backup file, and returns its summary. Error messages call the file `name`, not `file`.
 fn check(file: &Path, name: &Path) -> Result<BackupSummary, AdminError> {
     let unreadable = AdminError::file("read", name);
     let damaged = |error: MalformedBackup| AdminError::Damaged {

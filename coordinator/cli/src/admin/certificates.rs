@@ -142,9 +142,9 @@ struct Authority<'a> {
 }
 
 impl<'a> Authority<'a> {
-    /// Reads a CA from its file, or creates the CA. The file contains the CA's certificate and key. While an old CA is
-    /// being replaced by this one, two more certificates follow: one of this CA, signed by the old CA, and the
-    /// certificate of the old CA.
+    /// Reads a CA from its file, or creates the CA. The file contains the CA's certificate and key. While this CA
+    /// replaces an old CA, two more certificates follow: this CA's certificate signed by the old CA, and the old CA's
+    /// certificate.
     fn open(
         dir: &'a Path,
         name: &str,

@@ -102,7 +102,7 @@ pub(super) struct Client {
     connected: Option<(Address, Stub)>,
 }
 
-/// The part of a call that the timeout limits.
+/// Which part of a call the timeout applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TimeoutScope {
     WholeCall,
@@ -358,8 +358,8 @@ async fn http1_response(endpoint: &Address) -> Option<String> {
 /// Maximum number of list entries that the server returns per request.
 const MAX_PAGE_SIZE: usize = 1_000;
 
-/// Number of list entries to ask for in the next request. `limit` = total that the user wants (0 = all), `have` =
-/// entries received so far. `None` if no further request is needed.
+/// Number of list entries to ask for in the next request; `None` if no further request is needed. `limit` is the total
+/// that the user wants (0 = all). `have` is the number of entries received so far.
 pub(super) fn page_size(limit: usize, have: usize) -> Option<u32> {
     let left = match limit {
         0 => MAX_PAGE_SIZE,

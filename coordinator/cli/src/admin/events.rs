@@ -23,7 +23,7 @@ use crate::{shutdown, tell};
 const ACTION: &str = "show events";
 /// If no event arrives for this long, there are no more stored events.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Used instead of [`IDLE_TIMEOUT`] once all events from before the start of the command have arrived.
+/// Replaces [`IDLE_TIMEOUT`] once the command has received all events that happened before it started.
 const IDLE_TIMEOUT_AT_END: Duration = Duration::from_millis(150);
 /// Delay before the next attempt to connect.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);

@@ -406,7 +406,7 @@ impl Printable for Statement {
     }
 }
 
-/// Returns the error's class and message. Messages of Spark already contain the class.
+/// Returns the error's class and message. Spark's messages already contain the class.
 pub(super) fn error_text(error: &StatementError) -> String {
     if error.message.contains(&error.error_class) {
         error.message.clone()

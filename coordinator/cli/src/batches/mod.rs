@@ -66,8 +66,8 @@ async fn cancel(calls: &Calls, id: &str) -> Result<Batch, CallError> {
     calls.json("cancelling", OnRefused::Retry, request).await
 }
 
-/// Writes the log of a batch to standard output. With `follows`, until the batch has ended. If the connection breaks, the
-/// log continues at the same byte.
+/// Writes a batch's log to standard output. If `follows` is set, keeps writing until the batch has ended. After a
+/// broken connection, the log continues at the same byte.
 async fn write_log(calls: &Calls, id: &str, follows: bool) -> Result<(), BatchError> {
     let mut from = 0;
     loop {

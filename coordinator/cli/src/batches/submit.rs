@@ -21,9 +21,9 @@ use crate::{EXIT_FAILED, tell};
 
 /// How long a request waits for the end of the batch, in seconds.
 const POLL_SECONDS: u32 = 20;
-/// Interval at which a batch is read that has not begun.
+/// Interval between two polls of a batch that is not running yet.
 const QUEUE_POLL: Duration = Duration::from_millis(500);
-/// A batch that has not begun by then says what it waits for.
+/// If a batch is still not running after this many polls, the command prints what the batch waits for.
 const QUIET_POLLS: u32 = 6;
 
 #[derive(Debug, Args)]
@@ -160,7 +160,7 @@ fn request(arguments: SubmitArguments) -> Result<(Uploads, SubmitBatchRequest), 
     Ok((uploads, request))
 }
 
-/// Follows a batch to its end. Ctrl-C cancels the batch, a second Ctrl-C leaves it.
+/// Follows a batch to its end. Ctrl-C cancels the batch. A second Ctrl-C exits without waiting for the batch.
 async fn to_end(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
     let mut signals = Signals::listen()?;
     let mut following = std::pin::pin!(follow(calls, id));
@@ -181,7 +181,7 @@ async fn to_end(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
     }
 }
 
-/// Writes the log of a batch until it has ended, and returns the batch.
+/// Writes a batch's log until the batch has ended, and returns the batch.
 async fn follow(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
     let mut polls = 0;
     let mut said = String::new();
@@ -198,7 +198,7 @@ async fn follow(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
         }
         tokio::time::sleep(QUEUE_POLL).await;
     }
-    // The exit code must be that of the program, or a scheduler would run it again.
+    // A log error must not replace the program's exit code, or a scheduler would run the program again.
     if let Err(error) = write_log(calls, id, true).await {
         tell(&format!("the rest of the log is not shown: {error}"));
     }

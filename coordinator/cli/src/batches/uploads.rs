@@ -1,4 +1,4 @@
-//! The files of a program. Those of this machine are uploaded.
+//! The files of a program. Files on this machine are uploaded.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,7 +14,7 @@ use crate::calls::{Calls, OnRefused};
 use crate::credential::Unreadable;
 use crate::tell;
 
-/// Larger uploads are announced, because they take a while.
+/// The command announces uploads above this size, because they take a while.
 const ANNOUNCED_BYTES: u64 = 16 << 20;
 
 /// The files to upload, by the names under which the program finds them.
@@ -26,7 +26,7 @@ pub(super) struct Uploads(BTreeMap<String, PathBuf>);
 pub(super) struct Uploaded(BTreeMap<String, StoredFile>);
 
 impl Uploaded {
-    /// What to do if the connection for the next request is refused. A coordinator that has taken a file was there.
+    /// What to do if the next connection is refused. After a successful upload, a coordinator is known to exist: retry.
     pub(super) fn on_refused(&self) -> OnRefused {
         if self.0.is_empty() {
             OnRefused::Fail
@@ -35,8 +35,8 @@ impl Uploaded {
         }
     }
 
-    /// Adds the hash of the content to a reference to an uploaded file. Somebody else may upload another file with this
-    /// name at the same time.
+    /// Adds the content's hash to `reference` if it names an uploaded file. The name alone is not enough, because
+    /// somebody else may upload another file with the same name at the same time.
     pub(super) fn pin(&self, reference: &mut String) {
         let name = reference.strip_prefix("libra:").unwrap_or_default();
         let name = name.split('#').next().unwrap_or_default();
@@ -110,7 +110,7 @@ impl Uploads {
                         let parts = ReaderStream::new(tokio::fs::File::from_std(file));
                         put.body(Body::wrap_stream(parts))
                     }
-                    // It could be read a moment ago. The coordinator refuses a request without a body.
+                    // The file was readable a moment ago. The request now has no body, so the coordinator refuses it.
                     Err(_) => put,
                 }
             };

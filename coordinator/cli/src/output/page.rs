@@ -63,13 +63,13 @@ impl Page {
     }
 }
 
-/// Shortens texts to at most `rows` lines together. Long texts are cut first, so that each text stays visible.
+/// Shortens texts to at most `rows` lines in total. Long texts are cut first, so that each text stays visible.
 fn limit_rows(texts: &mut [String], rows: usize) {
     let mut shortest_first: Vec<&mut String> = texts.iter_mut().collect();
     shortest_first.sort_by_key(|text| text.lines().count());
     let (mut left, mut others) = (rows, shortest_first.len());
     for text in shortest_first {
-        // Each text gets an equal part of the lines that the shorter texts have left.
+        // The remaining texts share equally the lines that the shorter texts did not use.
         *text = cut_lines(text, left / others);
         left -= text.lines().count();
         others -= 1;

@@ -1,4 +1,4 @@
-//! For all text output: the size of the terminal, and a filter for characters that move the cursor.
+//! Helpers for all text output: the terminal's size, and a filter for characters that move the cursor.
 
 /// Size and abilities of the output device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -166,7 +166,7 @@ impl Terminal {
         })
     }
 
-    /// If the future is dropped, the next call returns the event.
+    /// Waits for the next event. If the future is dropped, no event is lost: the next call returns it.
     async fn next_event(&mut self) -> TerminalEvent {
         loop {
             tokio::select! {

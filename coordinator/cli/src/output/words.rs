@@ -22,8 +22,8 @@ pub(crate) fn age(since_ms: u64, now: DateTime<Utc>) -> String {
     span(since_ms, now.timestamp_millis().try_into().unwrap_or(0))
 }
 
-/// The duration between two times, in its two largest units: `12s`, `4m 7s`, `3h 12m`, `9d 4h`. `-` if `since_ms` is 0
-/// (not started). `0s` if the end is before the start, because clocks differ a little.
+/// Formats the time between `since_ms` and `until_ms` in its two largest units: `12s`, `4m 7s`, `3h 12m`, `9d 4h`.
+/// Returns `-` if `since_ms` is 0 (not started). Returns `0s` if clock differences put the end before the start.
 pub(crate) fn span(since_ms: u64, until_ms: u64) -> String {
     if since_ms == 0 {
         return "-".to_owned();

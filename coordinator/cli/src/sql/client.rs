@@ -14,9 +14,9 @@ use crate::now_ms;
 
 /// Duration of a long poll, in seconds. Short, so that progress is shown.
 pub(super) const POLL_SECONDS: u32 = 1;
-/// Timeout of requests whose response the command can do without.
+/// Timeout of optional requests: the command also works without their responses.
 const OPTIONAL_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout of the request that closes the session. If it fails, the session expires by itself.
+/// Timeout of the request that closes the session. If the request fails, the session expires by itself.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The session that runs the statements.

@@ -39,13 +39,13 @@ pub(super) enum SqlError {
          libra.results.max-bytes)"
     )]
     Truncated { job: String, rows: u64 },
-    /// Ctrl-C twice while the statement was being submitted or cancelled.
+    /// The user pressed Ctrl-C twice while the statement was being submitted or cancelled.
     #[error("interrupted; the statement may still run")]
     Abandoned,
     /// Ctrl-C; the cancellation was requested.
     #[error("interrupted; {job} is being cancelled")]
     Interrupted { job: String },
-    /// Ctrl-C while the result was being written.
+    /// The user pressed Ctrl-C while the result was being written.
     #[error("interrupted; the result of {job} was not written completely")]
     OutputInterrupted { job: String },
 }
@@ -55,7 +55,7 @@ fn failure_text(statement: &Statement) -> String {
     let Some(error) = &statement.error else {
         return format!("{job} is {state}");
     };
-    // Messages of Spark already contain the error class.
+    // Spark's messages already contain the error class.
     if error.message.contains(&error.error_class) {
         format!("{job} {state}: {}", error.message)
     } else {

@@ -87,7 +87,7 @@ fn statements(arguments: &SqlArguments) -> Result<Option<Vec<String>>, SqlError>
     Ok(Some(split(&text).all()))
 }
 
-/// Splits the argument `SQL` into statements. Refuses SQL text that was not in quotes, and the name of a file.
+/// Splits the argument `SQL` into statements. Fails if the SQL text was not in quotes, or if it is a file name.
 fn statements_of(text: &str, unquoted: &[String]) -> Result<Vec<String>, SqlError> {
     if !unquoted.is_empty() {
         let all = format!("{text} {}", unquoted.join(" "));

@@ -137,8 +137,8 @@ impl ResultStream {
         let mut has_ended = false;
         while !has_ended && lines.lines().count() < WIDTH_ROWS {
             let more = if is_single_text(&schema, &rows_of(&lines)?) {
-                // A single text is shown without a table, but only if it is the only row. So this waits without a
-                // timeout until it is known whether more rows follow.
+                // A single text is shown without a table, but only if it is the only row. So wait, without a timeout,
+                // to learn whether more rows follow.
                 self.next().await
             } else {
                 match timeout(WIDTH_TIMEOUT, self.next()).await {
@@ -227,7 +227,7 @@ async fn download(client: &Client, job: &str, accept: &'static str) -> Result<Tr
         sink.write(&chunk).await?;
     }
     sink.end()?;
-    // CSV and Arrow cannot say that a result is truncated, but the statement does.
+    // The CSV and Arrow formats cannot mark a result as truncated, so read that from the statement.
     let statement = client.poll(job).await?;
     Ok(statement.result.is_some_and(|result| result.truncated))
 }

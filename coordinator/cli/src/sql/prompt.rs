@@ -86,7 +86,7 @@ pub(super) async fn prompt(mut arguments: SqlArguments) -> Result<(), SqlError> 
             input.push('\n');
             continue;
         }
-        // An error of the history must not prevent the statement from running.
+        // A failure to update the history must not prevent the statement from running.
         let _ = editor.add_history_entry(input.trim());
         match command {
             Command::Exit => break,
@@ -129,7 +129,7 @@ fn editor() -> rustyline::Result<Prompt> {
     Ok(editor)
 }
 
-/// The file `sql_history` in `$LIBRA_CACHE_DIR`, or else in `libra` of the user's cache folder.
+/// The path of the file `sql_history`. It is in `$LIBRA_CACHE_DIR`, or else in `libra` below the user's cache folder.
 fn history_file() -> Option<PathBuf> {
     let folder = |name, below| {
         let value = std::env::var_os(name).filter(|value| !value.is_empty())?;

@@ -87,9 +87,9 @@ impl RegistrySettings {
         is_new.then_some(command::Kind::PutSettings(put))
     }
 
-    /// Returns the chosen settings of the cluster, completed with values from this node's file. In a new cluster, all
-    /// settings come from the file; later, only those that are new in this version of Libra. In a cluster of one node,
-    /// the file always gives all settings that no command has set.
+    /// Returns the cluster's chosen settings, completed with values from this node's file. A new cluster takes all
+    /// settings from the file. An existing cluster takes only the settings that are new in this version of Libra. A
+    /// cluster of one node always takes from the file all settings that no command has set.
     fn seeded(&self, own: &Config) -> ChosenSettings {
         let alone = is_alone(own);
         let mut chosen = self.chosen.clone().unwrap_or_default();
@@ -113,7 +113,7 @@ impl RegistrySettings {
             }
         }
         if is_upgraded {
-            // An upgrade must not refuse what users could do before.
+            // After an upgrade, users must still be allowed to do what they could do before.
             let everything = ChosenSetting {
                 value: "1".to_owned(),
                 from_file: false,
@@ -130,7 +130,7 @@ fn is_alone(own: &Config) -> bool {
     own.cluster.peers.is_empty()
 }
 
-/// Returns `own` with the chosen settings of the cluster. The cluster's other settings have their defaults.
+/// Returns `own`, overridden by the cluster's chosen settings. Cluster settings that nobody chose get their defaults.
 fn with_chosen(own: &Config, chosen: &ChosenSettings) -> Config {
     let mut config = own.clone();
     for setting in SETTINGS.iter().filter(|setting| setting.name != MODE) {
@@ -160,9 +160,9 @@ pub fn next_startup_command(own: &Config, known: &RegistrySettings) -> Option<co
     known.put(own, known.seeded(own), mode)
 }
 
-/// Returns the next command for these changes of settings. Call this again after each command, until it returns
-/// `None`. A change to the value `None` resets a setting to its default, or in a cluster of one node to the value in
-/// the node's file.
+/// Returns the next command for these changes of settings. Call this again after each command, until it returns `None`.
+/// A change whose value is `None` resets the setting to its default. In a cluster of one node, the setting gets the
+/// value from the node's file instead.
 ///
 /// # Errors
 /// All mistakes in the changes. Then nothing is changed.
@@ -218,8 +218,8 @@ pub fn next_change_command(
         let mistakes: Vec<Mistake> = changed
             .map(|key| mistake(key.name(), value_of(changes, key.name()), allowed.as_str()))
             .collect();
-        // Only contradictions with a changed setting are mistakes. So an unrelated setting can still be changed if the
-        // existing settings already contradict each other.
+        // A contradiction is a mistake only if it involves a changed setting. So a user can still change an unrelated
+        // setting while the existing settings contradict each other.
         if !mistakes.is_empty() {
             return Err(mistakes);
         }

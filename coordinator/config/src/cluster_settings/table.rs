@@ -118,8 +118,8 @@ pub fn is_fixed(name: &str) -> bool {
     name == MODE
 }
 
-/// Describes all settings of the cluster, for users. `effective` is the configuration that this node uses, `own` the
-/// one from its file.
+/// Describes all settings of the cluster, for users. `effective` is the configuration that this node uses. `own` is the
+/// configuration from this node's file.
 pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
     let usual = Config::default();
     let view = |setting: &Setting| {
@@ -136,7 +136,7 @@ pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
     SETTINGS.iter().map(view).collect()
 }
 
-/// The settings whose value in this node's file is not the one in use.
+/// The settings whose value in this node's file differs from the value in use.
 pub fn differing(effective: &Config, own: &Config) -> Vec<SettingView> {
     let mut views = views(effective, own);
     views.retain(|view| view.value != view.file);
@@ -201,7 +201,7 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
         RightsMode::Unspecified => RightsMode::Off,
         rights => rights,
     };
-    // Before all nodes know this setting, one user can hold everything, as before the upgrade.
+    // Until all nodes know this setting, a single user may use up a whole limit, as before the upgrade.
     let share = u16::try_from(settings.user_share).ok();
     config.limits.user_share = share.filter(|share| *share != 0).unwrap_or(1_000);
 }

@@ -33,8 +33,8 @@ pub const HOPS: &str = "libra-hops";
 #[derive(Debug, Clone, Copy)]
 pub(super) enum RequiredRole {
     User,
-    /// For calls about statements: a recently expired credential is accepted too, but only for statements that were
-    /// submitted with this credential.
+    /// For calls about statements. Also accepts a recently expired credential, but only for statements that were
+    /// submitted with that credential.
     UserOrExpired,
     /// Admins and viewers.
     Observer,
@@ -139,8 +139,8 @@ impl Call {
         request
     }
 
-    /// Runs `work` until the call's deadline. `may_change`: whether `work` can change something. If so, the error for
-    /// a timeout says that the outcome is unknown.
+    /// Runs `work` until the call's deadline. `may_change` says whether `work` can change something. If `may_change` is
+    /// true, the error for a timeout says that the outcome is unknown.
     pub(super) async fn run<T>(
         &self,
         may_change: bool,

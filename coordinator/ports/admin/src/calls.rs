@@ -27,7 +27,7 @@ macro_rules! may_change {
     };
 }
 
-/// The node that must answer a call. `None` if that is this node.
+/// The other node that must answer a call. `None` if this node answers the call itself.
 macro_rules! destination {
     (here, $service:ident, $call:ident, $request:ident) => {
         None

@@ -14,8 +14,8 @@ use super::call::Call;
 pub(super) type Client = AdminClient<Channel>;
 
 impl AdminService {
-    /// Returns the node to which a call for `node_id` is forwarded. `None` if that is this node. The id 0 also stands
-    /// for this node.
+    /// Returns the node to which a call for `node_id` is forwarded. `None` if `node_id` names this node. The id 0 also
+    /// stands for this node.
     pub(super) fn other_node(&self, node_id: u64) -> Option<NodeId> {
         let node = NodeId(node_id);
         (node_id != 0 && node != self.peers.this_node()).then_some(node)

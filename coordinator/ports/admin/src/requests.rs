@@ -502,8 +502,8 @@ impl AdminService {
     }
 
     /// Waits until another node has applied the log up to `index`. Gives up after the response timeout for calls
-    /// between nodes: a node that does not respond within this time has also lost contact with the leader, and accepts
-    /// no tokens at all.
+    /// between nodes. A node that does not respond within this time has also lost contact with the leader, and so
+    /// accepts no tokens at all.
     async fn until_applied(&self, call: &Call, node: NodeId, index: u64) {
         let until = Instant::now() + self.peers.response_timeout();
         while Instant::now() < until {

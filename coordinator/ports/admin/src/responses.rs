@@ -9,7 +9,7 @@ use libra_proto::secrets;
 use libra_proto::types::JobId;
 use libra_service::{CancelOutcome, PoolSnapshot, Service, SessionSnapshot, StatementSnapshot};
 
-/// Lists cut a statement's text after this many characters.
+/// In lists, a statement's text is cut after this many characters.
 const MAX_LISTED_CODE_CHARS: usize = 200;
 
 pub(super) fn session(snapshot: SessionSnapshot) -> Session {

@@ -46,7 +46,7 @@ pub(super) struct Connect {
     pub(super) operations: Operations,
 }
 
-/// While the session of a call moves to another Spark server, the call is tried for this long.
+/// How long a call is retried while its session moves to another Spark server.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(50);
 /// Pause between two attempts.
 const MOVE_PAUSE: Duration = Duration::from_millis(100);
@@ -178,7 +178,7 @@ impl Connect {
         Ok(until_sent(response?, held))
     }
 
-    /// Like [`Connect::dispatch`]. If the Spark server is lost, tries again until the session continues on another one.
+    /// Like [`Connect::dispatch`], but if the Spark server is lost, retries until the session is on another server.
     async fn dispatch_until_moved(
         &self,
         mut call: Call,
@@ -198,7 +198,8 @@ impl Connect {
                     .continue_client_session(&lost.id, &lost.incarnation, reason)
                     .await;
             }
-            // Each attempt commits something. So none is made while the server refuses connections.
+            // Each attempt commits a change to the registry, so no attempt is made while the server refuses
+            // connections.
             loop {
                 if Instant::now() > until {
                     return response;
@@ -216,8 +217,8 @@ impl Connect {
         }
     }
 
-    /// Runs a query again whose Spark server was lost. Returns the response to the client's request, from its beginning.
-    /// If this takes too long for one call, the response makes the client reattach, and [`Connect::reattach`] goes on.
+    /// Runs a query again after its Spark server was lost. Returns the whole response to the client's request. If the
+    /// query takes too long for one call, the response makes the client reattach, and [`Connect::reattach`] continues.
     pub(super) fn execute_again(
         &self,
         mut call: Call,
@@ -333,8 +334,8 @@ impl Connect {
         rest: Messages,
         may_copy: bool,
     ) -> Result<http::Response<Body>, Failure> {
-        // Nothing is committed for an upload, and its messages cannot be sent again. So the plug-in gets the latest grants
-        // before. It must also hear that rights are no longer checked.
+        // An upload commits nothing, and its messages cannot be sent again. So the plug-in must get the latest grants
+        // before the upload starts. The plug-in must also learn if rights are no longer checked.
         let checks_rights = self.service.checks_rights(&call.caller);
         if checks_rights {
             self.service.read_index(&call.caller).await?;
@@ -494,7 +495,7 @@ impl Call {
             .map_err(malformed)
     }
 
-    /// The call that sends an operation to Spark, made of the client's call that reattaches to it.
+    /// Converts a client's reattach call into the ExecutePlan call that sends the operation to Spark.
     pub(super) fn into_execution(self) -> Self {
         Self {
             method: Method::ExecutePlan,
@@ -558,8 +559,8 @@ fn is_forwarded_header(name: &HeaderName) -> bool {
     !own.iter().any(|prefix| name.starts_with(prefix)) && !http.contains(&name)
 }
 
-/// The limit that calls of this method count for. The response to an operation is a stream, and lasts as long as the
-/// operation.
+/// The limit that calls of this method count against. The response to an operation is a stream, and lasts as long as
+/// the operation.
 fn limit_of(method: Method) -> Limit {
     match method {
         Method::ExecutePlan | Method::ReattachExecute => Limit::Streams,

@@ -132,8 +132,8 @@ impl Connect {
     /// Sends a query to Spark and commits its statement at the same time. The client gets the response when both have
     /// succeeded.
     ///
-    /// Spark runs each operation id only once. So any node can safely send the query again later, if the registry lets
-    /// the statement wait for a slot, or if the commit was lost.
+    /// If the registry makes the statement wait for a slot, or if the commit is lost, any node can send the query again
+    /// later. Sending the query again is safe, because Spark runs each operation id only once.
     async fn execute_before_commit(
         &self,
         call: Call,
@@ -297,9 +297,9 @@ impl Connect {
             if has_responses {
                 return self.forward(&call, &message).await;
             }
-            // Waits before the error, because the client then sends the operation again, with the same id. The
-            // client's last node may have sent the operation to Spark just before the node died. Spark must have
-            // started that operation before the same id arrives again, see `MAX_OPERATION_START_TIME`.
+            // The error is delayed, because it makes the client send the operation again with the same id. The client's
+            // previous node may have sent the operation to Spark just before that node died. Spark must have started
+            // that operation before the same id arrives again, see `MAX_OPERATION_START_TIME`.
             sleep(MAX_OPERATION_START_TIME).await;
             return Err(status::operation_not_found(&request.operation_id).into());
         };
@@ -379,9 +379,9 @@ impl Connect {
         self.forward(&call, &message).await
     }
 
-    /// Responds to a request that releases some responses, and forwards the request to Spark later. Clients send such
-    /// a request for each response, but Spark needs only the last of them, and none if the whole operation is released
-    /// soon after.
+    /// Responds to a request that releases some responses, and forwards the request to Spark later. Clients send such a
+    /// request for each response, but Spark needs only the last request. Spark needs no such request at all if the
+    /// whole operation is released soon after.
     fn release_soon(
         &self,
         call: Call,
@@ -420,8 +420,8 @@ impl Connect {
     }
 }
 
-/// Whether the client must get the error of the statement, and not what Spark says about the operation: Spark never had
-/// the operation, or Libra has stopped it because of a limit.
+/// Whether the client must get the statement's error instead of Spark's answer. True if Spark never had the operation,
+/// or if Libra has stopped the operation because of a limit.
 fn is_ended_by_libra(record: &StatementRecord) -> bool {
     let has_failed = record.state() == StatementState::Failed;
     record.started_at_ms == 0 || (has_failed && record.exceeded_limit.is_some())

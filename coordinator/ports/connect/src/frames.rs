@@ -34,7 +34,7 @@ pub(super) struct Messages {
 }
 
 impl Messages {
-    /// Returns the messages of a body. `holder` has sent them, and holds the memory for them.
+    /// Returns the messages of a body. `holder` is the sender, whose limit the memory of the messages counts against.
     pub(super) fn new(headers: &HeaderMap, body: Body, holder: Holder) -> Self {
         Self {
             body,

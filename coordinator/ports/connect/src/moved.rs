@@ -13,7 +13,7 @@ use memchr::memmem::Finder;
 use tonic::Status;
 use tonic::body::Body;
 
-/// An id in Spark's responses, and the one that the client knows instead.
+/// An id in Spark's responses, and the id that the client knows instead.
 #[derive(Debug, Clone)]
 pub(super) struct ReplacedId {
     spark: Finder<'static>,
@@ -39,7 +39,7 @@ impl ReplacedId {
         }
     }
 
-    /// Number of bytes at the end of `data` with which an id may begin.
+    /// Number of bytes at the end of `data` that match the beginning of Spark's id.
     fn begun(&self, data: &[u8]) -> usize {
         let id = self.spark.needle();
         let longest = data.len().min(id.len() - 1);
@@ -52,7 +52,7 @@ impl ReplacedId {
 pub(super) struct RenamedBody {
     body: Body,
     ids: Vec<ReplacedId>,
-    /// The end of the last frame, if an id may begin there.
+    /// The last bytes of the previous frame, if they may be the beginning of an id.
     rest: BytesMut,
     ready: VecDeque<Frame<Bytes>>,
     has_ended: bool,
@@ -82,7 +82,7 @@ impl RenamedBody {
         }
     }
 
-    /// What is left cannot be an id, because the body has ended.
+    /// Passes on the bytes that were held back. The body has ended, so they cannot be the beginning of an id.
     fn flush(&mut self) {
         if !self.rest.is_empty() {
             self.ready

@@ -70,7 +70,7 @@ struct ConnectedOperation {
     generation: u64,
     /// The ExecutePlan request, until it is sent to Spark.
     plan: Option<Plan>,
-    /// Runs a query again whose Spark server was lost. Waits here for the client, which has to reattach.
+    /// A future that runs the query again after its Spark server was lost. It is kept here until the client reattaches.
     query: Option<BoxFuture<'static, http::Response<Body>>>,
 }
 
@@ -89,7 +89,7 @@ impl Operations {
     }
 
     /// Returns a permit to send a query to Spark before its statement is committed. `is_allowed` gets the number of
-    /// other permits in use. If it returns false, there is no permit.
+    /// other permits in use. Returns `None` if `is_allowed` returns false.
     pub(super) fn send_before_commit(
         &self,
         is_allowed: impl FnOnce(usize) -> bool,
@@ -277,8 +277,8 @@ impl OperationStream {
     /// Starts to commit the end of the operation. Some versions of Spark cannot be asked afterwards how an operation
     /// has ended. For these versions, the client must not get the last response before the commit.
     ///
-    /// Spark does not know why an operation was cancelled. If it has exceeded a limit, the client gets that error instead
-    /// of Spark's.
+    /// Spark does not know why an operation was cancelled. If the operation has exceeded a limit, the client gets the
+    /// limit's error instead of Spark's error.
     fn end(&mut self, state: StatementState, error: Option<StatementError>) -> Option<HoldBack> {
         self.has_ended = true;
         let Inner { service, live, .. } = &*self.operations.0;

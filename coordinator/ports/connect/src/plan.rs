@@ -13,7 +13,7 @@ use super::query_text::is_query;
 use super::reads::relation_only_reads;
 use super::wire::{Value, only, only_bytes, values};
 
-/// Compressed plans that are larger after decompression are not read.
+/// A compressed plan is not read if it has more than this many bytes after decompression.
 const MAX_DECOMPRESSED: usize = 16 << 20;
 
 /// Deeper levels of a plan are not read.
@@ -31,7 +31,7 @@ const TAGS: u32 = 7;
 /// Numbers of the fields in `AnalyzePlanRequest` that contain plans or relations.
 const ANALYSES: RangeInclusive<u32> = 4..=16;
 
-// Field numbers in the protobuf message `Plan`. A compressed plan states with the same numbers, `ROOT` or `COMMAND`,
+// Field numbers in the protobuf message `Plan`. A compressed plan uses the same numbers, `ROOT` or `COMMAND`, to say
 // what it contains.
 const ROOT: u32 = 1;
 const COMMAND: u32 = 2;

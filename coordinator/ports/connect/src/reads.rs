@@ -14,8 +14,8 @@ use super::wire::{Fields, Value, only_bytes, values};
 
 /// Plans with more levels count as writing.
 const MAX_LEVELS: usize = 20_000;
-/// Plans that are longer after decompression count as writing. Without this limit, a small request could keep a thread
-/// busy for hours.
+/// A plan counts as writing if it has more than this many bytes after decompression. Without this limit, a small
+/// request could keep a thread busy for hours.
 const MAX_PLAN_BYTES: u64 = 1 << 30;
 /// Longer SQL texts count as writing.
 const MAX_TEXT_BYTES: u64 = 16 << 20;

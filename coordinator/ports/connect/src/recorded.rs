@@ -32,7 +32,8 @@ impl Connect {
         if only_reads(message.clone()).await {
             let _turn = call.upstream.analyses.acquire().await;
             if self.service.checks_rights(&call.caller) {
-                // The analysis shows columns. Nothing is committed for it, so this node may not know the latest grants.
+                // An analysis reveals columns, so it needs the latest grants. The analysis commits nothing, so this
+                // node may not know these grants yet.
                 self.service.read_index(&call.caller).await?;
             }
             return self.forward(&call, &message).await;

@@ -161,8 +161,8 @@ pub(crate) struct SparkUser<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MovedTo<'a> {
     pub session_id: &'a str,
-    /// Spark's internal id of the first Spark session, which the client knows. If the client names another one, Spark gets
-    /// that, and refuses the request.
+    /// Spark's internal id of the first Spark session. The client knows this id. If the client sends a different id,
+    /// that id is forwarded unchanged, and Spark refuses the request.
     pub known_server_session_id: &'a str,
 }
 
@@ -172,8 +172,8 @@ pub(crate) struct Defaults<'a> {
     pub(crate) moved_to: Option<MovedTo<'a>>,
     /// Spark's internal id of the session.
     pub(crate) server_session_id: Option<&'a str>,
-    /// Added only to requests of [`Method::ExecutePlan`]. An interrupt without an operation id stops all operations.
-    /// With this id, it would stop only one.
+    /// Added only to requests of [`Method::ExecutePlan`]. An interrupt without an operation id stops all operations, so
+    /// adding an id would make the interrupt stop only one operation.
     pub(crate) operation_id: Option<&'a str>,
 }
 
@@ -209,8 +209,8 @@ pub(crate) fn replace_user(
     Ok(parts)
 }
 
-/// Returns the parts of `message` before, between and after the fields with these numbers. Appends the extensions of the
-/// user contexts among them to `context`.
+/// Returns the parts of `message` before, between and after the fields with these numbers. If such a field is a user
+/// context, appends the field's extensions to `context`.
 fn without(
     message: &Bytes,
     numbers: &[u32],

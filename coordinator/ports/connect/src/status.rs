@@ -71,7 +71,7 @@ fn invalid_handle(handle: &str, class: &str, what: &str) -> Status {
     })
 }
 
-/// Converts an error to a gRPC status in the form of Spark.
+/// Converts an error to a gRPC status in Spark's format.
 pub(super) fn of_spark(error: &StatementError) -> Status {
     let metadata = [
         ("errorClass", error.error_class.clone()),

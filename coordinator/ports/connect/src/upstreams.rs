@@ -33,7 +33,7 @@ pub(super) struct Upstream {
     pub(super) id: SessionId,
     pub(super) user: String,
     pub(super) incarnation: Incarnation,
-    /// Spark's internal id of the session's first Spark session. The client does not accept another one.
+    /// Spark's internal id of the first Spark session that this session ran in. The client accepts no other id.
     pub(super) public_server_session_id: String,
     /// The ids to replace in Spark's responses. Empty unless the session has moved to another Spark session.
     replaced_ids: Vec<ReplacedId>,
@@ -56,7 +56,7 @@ impl Upstream {
         }
     }
 
-    /// The ids that requests must name; `None` if the client knows them.
+    /// The ids that requests to Spark must contain after the session has moved. `None` if the client knows these ids.
     pub(super) fn moved_to(&self) -> Option<MovedTo<'_>> {
         (!self.replaced_ids.is_empty()).then_some(MovedTo {
             session_id: &self.incarnation.spark_session_id,
@@ -64,13 +64,13 @@ impl Upstream {
         })
     }
 
-    /// Whether the operation of this statement has run in the present Spark session, and not in an earlier one. Only then
-    /// Spark can know its end.
+    /// Whether this statement's operation has run in the current Spark session, and not in an earlier one. Only then
+    /// can Spark know how the operation has ended.
     pub(super) fn has_run(&self, record: &StatementRecord) -> bool {
         record.spark_session_id == self.incarnation.spark_session_id
     }
 
-    /// Puts the ids that the client knows into a response of Spark.
+    /// Puts the ids that the client knows into Spark's response.
     pub(super) fn with_public_ids(&self, response: http::Response<Body>) -> http::Response<Body> {
         if self.replaced_ids.is_empty() {
             return response;
@@ -202,7 +202,7 @@ impl Upstreams {
 }
 
 /// Checks that a call may open its session. `state` is `None` if the session does not exist. If the session was lost,
-/// the client must get an error, because its views and settings are gone. The last calls of a client, such as
+/// the client must get an error, because the session's views and settings are gone. A client's final calls, such as
 /// ReleaseSession, must not open the session again.
 fn may_open(state: Option<SessionState>, ids: &RequestIds, method: Method) -> Result<(), Status> {
     let id = &ids.session_id;

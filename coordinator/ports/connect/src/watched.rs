@@ -41,14 +41,14 @@ pub(super) enum StreamEvent {
 
 /// Why a stream ends early.
 pub(super) enum EarlyEnd {
-    /// This node stops. The client reattaches at another node.
+    /// This node is shutting down. The client reattaches at another node.
     Reattach,
     /// The client's credential has become invalid.
     Refused(Box<Status>),
 }
 
-/// The response with an event is held back until this future has completed. If the future returns an error, the client
-/// gets this error instead of the response.
+/// A response that has an event is held back until this future has completed. If the future returns an error, the
+/// client gets this error instead of the response.
 pub(super) type HoldBack = BoxFuture<'static, Option<Box<Status>>>;
 
 /// Gets the events of a stream. Dropped when the stream ends, for whatever reason.
@@ -70,7 +70,7 @@ pub(super) struct WatchedBody<L> {
     early_end: BoxFuture<'static, EarlyEnd>,
     /// Sends the request again, if the connection to Spark breaks before the client has got a row.
     again: Option<BoxFuture<'static, http::Response<Body>>>,
-    /// The connection has broken, and `again` runs.
+    /// Whether the connection to Spark has broken and `again` is running.
     is_sent_again: bool,
     /// Whether a short message had rows.
     has_rows: bool,
@@ -78,9 +78,9 @@ pub(super) struct WatchedBody<L> {
 }
 
 impl<L: Listener> WatchedBody<L> {
-    /// Returns the response for the client. While the client reads the response, `listener` gets its events. When
-    /// `early_end` completes, the response ends early. If the connection to Spark breaks before there was a row, the
-    /// response continues with that of `again`.
+    /// Returns the response for the client. While the client reads the response, `listener` gets the response's events.
+    /// When `early_end` completes, the response ends early. If the connection to Spark breaks before the first row, the
+    /// client gets the response that `again` returns.
     pub(super) fn response(
         response: http::Response<Body>,
         mut listener: L,
@@ -90,7 +90,8 @@ impl<L: Listener> WatchedBody<L> {
         let mut held_frame = None;
         let response = match error_in(response.headers()) {
             None => response,
-            // The response is an error without a body. If the error has to wait, it becomes the end of a body.
+            // The response is an error without a body. If the listener holds the error back, the error is sent later,
+            // as the trailers of an empty body.
             Some(status) => {
                 let trailers = Frame::trailers(error_trailers(&status));
                 match listener.on_event(StreamEvent::Failed(Box::new(status))) {
@@ -286,7 +287,7 @@ struct MessageScanner {
     /// The bytes of the current message that have arrived, if the message is short.
     short: Vec<u8>,
     is_short: bool,
-    /// Whether a message has begun that is not short.
+    /// Whether a long message has begun. The scanner does not collect the bytes of long messages.
     has_long: bool,
 }
 

@@ -36,8 +36,8 @@ pub(super) struct Flight {
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) access: Access,
-    /// The caller. Their credential may have expired, if the call can be about a statement that was submitted with
-    /// this credential.
+    /// The caller. If the call can be about an existing statement, the caller's credential may have expired. An expired
+    /// credential is valid only for statements that were submitted with it.
     pub(super) caller: Caller,
     pub(super) pool: String,
     /// The tags of the statement.

@@ -54,7 +54,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Maximum size of a request: the text of a statement with its parameters.
 const MAX_REQUEST_BYTES: usize = 32 << 20;
 
-/// Serves clients until `closing` is cancelled.
+/// Starts the Flight SQL server, and returns at once. The server runs until `closing` is cancelled.
 pub fn start<I: Incoming>(incoming: I, front: Front, closing: CancellationToken) -> PortServer {
     let header_bytes = front.service().options().config.limits.header_bytes;
     let flight = Flight {
@@ -75,7 +75,7 @@ pub fn start<I: Incoming>(incoming: I, front: Front, closing: CancellationToken)
     })
 }
 
-/// What a call holds of the node's limits: its place among the requests or streams, and memory for its request.
+/// Counts a call against the node's limits. Returns its place among the requests or streams, and its request memory.
 fn hold(access: &Access, path: &str) -> Result<(Held, Held), ServiceError> {
     let limit = if path.ends_with("/DoGet") {
         Limit::Streams

@@ -1,5 +1,5 @@
-//! Converts intervals of years and months to intervals of months, days and nanoseconds, because PyArrow cannot read the
-//! former. All other types are sent unchanged.
+//! Converts year-month intervals to month-day-nanosecond intervals, because PyArrow cannot read year-month intervals.
+//! All other types are sent unchanged.
 
 use std::sync::Arc;
 

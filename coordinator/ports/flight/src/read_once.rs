@@ -14,8 +14,8 @@ use super::call::{Call, Flight};
 use super::messages::{Messages, unframed};
 use super::{months, status};
 
-/// After the download of a result was interrupted: how long to wait for the end of its statement, which may explain
-/// the interruption.
+/// How long to wait for a statement's end after the download of its result was interrupted. The statement's error may
+/// explain the interruption.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Flight {
@@ -49,7 +49,7 @@ impl Flight {
                 match reading.next().await {
                     Ok(messages) => Ok(messages.map(|messages| (messages, reading))),
                     Err(error) => {
-                        // If the statement has failed, its error explains more than that of the interrupted download.
+                        // If the statement has failed, the statement's error explains more than the download's error.
                         let until = Instant::now() + END_TIMEOUT;
                         let ended = flight.service.until_ended(job, None, until).await;
                         let failed = ended.ok().filter(|it| it.has_ended() && !it.has_result());

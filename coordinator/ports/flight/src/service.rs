@@ -119,9 +119,9 @@ impl Flight {
         }
     }
 
-    /// Prepares a statement. Spark does not run the statement yet, only a query for its columns, with NULL for each
-    /// parameter. If this query fails, for example because a function needs another type, the response contains no
-    /// columns.
+    /// Prepares a statement. Spark does not run the statement yet. Spark only runs a query that finds the columns, with
+    /// NULL for each parameter. If this query fails, for example because a function needs another type, the response
+    /// contains no columns.
     async fn prepare(&self, call: &Call, prepared: &Prepared) -> Result<PrepareResult, Failure> {
         let dataset_schema = if call.reads_prepared_schema {
             match self.query_schema(call, prepared).await {

@@ -32,7 +32,7 @@ use super::{months, status};
 const POLL_WAIT: Duration = Duration::from_secs(5);
 /// Timeout of waits without a limit: one year, which is longer than any statement.
 const NO_TIMEOUT: Duration = Duration::from_secs(31_536_000);
-/// Number of rows that Libra reads at once from results for its own use, such as lists of tables.
+/// Page size, in rows, for results that Libra reads for its own use, such as lists of tables.
 const PAGE_ROWS: u64 = 10_000;
 /// Approximate size of the parts of a large result. A client can read the parts in parallel.
 const PART_BYTES: u64 = 32 << 20;
@@ -117,8 +117,8 @@ impl Flight {
         task.await.map_err(ServiceError::internal)?
     }
 
-    /// Runs a query, and returns the locations of its result. With `reads_at_once`, does not wait for the result, and
-    /// the response has no columns. The client then waits while it reads.
+    /// Runs a query, and returns the locations of its result. If `reads_at_once` is true, returns without waiting for
+    /// the result, and the response has no columns. The client then waits for the result in the call that reads it.
     pub(super) async fn query(
         &self,
         call: &Call,
@@ -218,8 +218,8 @@ impl Flight {
         self.service.until_readable(job, until).await
     }
 
-    /// Waits until the caller can read the result of a statement. If the caller leaves before, a statement of their
-    /// session is cancelled.
+    /// Waits until the caller can read the result of a statement. If the caller disconnects first, the statement is
+    /// cancelled, but only if it belongs to the caller's session.
     async fn await_result(
         &self,
         call: &Call,
@@ -304,7 +304,7 @@ impl Flight {
         (job, part): (JobId, Option<Range<u64>>),
     ) -> Result<Messages, Failure> {
         let caller = call.caller_now(self);
-        // The state of an ended statement is final, so stale data of this node is enough.
+        // The state of an ended statement is final, so this node's data is enough, even if it is stale.
         let here = caller.clone().with_stale_reads(true);
         let statement = match self.service.statement(&here, job, None).await {
             Ok(known) if known.has_ended() => known,

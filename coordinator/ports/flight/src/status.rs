@@ -31,7 +31,7 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
     Status::with_error_details(code, error.full_message(), details)
 }
 
-/// Whether an error is in the text of a statement, and did not happen while it ran.
+/// Whether the error is a mistake in the statement's text, and not a failure while the statement ran.
 pub(super) fn is_about_sql(status: &Status) -> bool {
     matches!(status.code(), Code::InvalidArgument | Code::Unimplemented)
 }

@@ -29,8 +29,8 @@ struct Inner {
     /// Name of the requested operation, for example `GET /api/v1/statements` or `Admin/create_token`.
     operation: String,
     address: Option<SocketAddr>,
-    /// Who sent the request: `None` if authentication is off, an error if the credentials were rejected, or the user has
-    /// too many connections.
+    /// The sender of the request. `None` if authentication is off. An error if the credentials were rejected, or if the
+    /// user has too many connections.
     sender: Result<Option<Identity>, ServiceError>,
 }
 
@@ -110,12 +110,9 @@ impl Access {
         service.has_submitted_batch(self.identity(), id)
     }
 
-    /// Waits until the credential is revoked or expires, and returns the error for the client. `has_submitted` = the
-    /// response is about a statement that was submitted with this credential: the credential then stays valid until
-    /// the end of the grace period.
-    ///
-    /// # Cancel safety
-    /// May be dropped at any time.
+    /// Waits until the credential is revoked or expires, and returns the error for the client. `has_submitted` says
+    /// whether the response is about a statement that was submitted with this credential. If so, the credential stays
+    /// valid until the end of the grace period.
     pub async fn until_invalid(&self, has_submitted: bool) -> ServiceError {
         let service = &self.inner.front.service;
         service.until_invalid(self.identity(), has_submitted).await
@@ -180,7 +177,7 @@ impl Access {
         service.audit_refusal(self.identity(), *address, operation, error);
     }
 
-    /// Returns the gRPC status for an operator's failed call, and records the error as [`Self::record_error`] does.
+    /// Returns the gRPC status for a failed call to the admin port, and records the error as [`Self::record_error`] does.
     pub fn operator_status(&self, failure: Failure) -> Status {
         self.status(failure, for_operators)
     }

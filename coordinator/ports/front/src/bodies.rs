@@ -1,4 +1,4 @@
-//! Counts what the bodies of gRPC requests and responses hold of the node's limits.
+//! Counts the bodies of gRPC requests and responses against the node's limits.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tonic::body::Body;
 
 use super::Access;
 
-/// Returns the response. `held` is free again when the body was sent, or the client has disconnected.
+/// Returns the response, which keeps `held` until its body has been sent or the client has disconnected.
 pub fn until_sent(response: http::Response<Body>, held: Held) -> http::Response<Body> {
     response.map(|body| {
         Body::new(body.map_frame(move |frame| {

@@ -65,7 +65,7 @@ impl<S> Layer<S> for HeaderChecks {
     }
 }
 
-/// Passes on the calls that pass the header checks.
+/// Forwards only the calls that pass the header checks.
 #[derive(Debug, Clone)]
 pub struct CheckedService<S> {
     checks: HeaderChecks,

@@ -1,5 +1,5 @@
-//! Libra's request headers for Spark Connect, Flight SQL and Livy's API, and user names with passwords. Users of Spark
-//! Connect set the headers as URL parameters.
+//! Libra's request headers for Spark Connect, Flight SQL and Livy's API. Users of Spark Connect set these headers as
+//! URL parameters. This module also reads user names and passwords from the header `Authorization`.
 
 use std::str::FromStr;
 
@@ -19,7 +19,7 @@ pub const USER: &str = "x-libra-user";
 /// Tags of the client's statements, separated by commas.
 const TAGS: &str = "x-libra-tags";
 
-/// The tags that the client's statements get. They are not checked yet.
+/// The tags that the client's statements get. This function does not validate the tags.
 pub fn statement_tags(headers: &HeaderMap) -> Vec<String> {
     let mut tags = Vec::new();
     for value in headers.get_all(TAGS) {
@@ -65,8 +65,8 @@ pub fn name_and_password(authorization: &[u8]) -> Option<(String, String)> {
     Some((name.to_owned(), password.to_owned()))
 }
 
-/// Returns `Bearer` with the password of a header `Authorization: Basic`. Clients that support only user names and
-/// passwords send their token as the password.
+/// Converts a header `Authorization: Basic` to `Bearer <password>`. Clients that support only user names and passwords
+/// send their token as the password.
 pub fn bearer_of_password(authorization: Option<&[u8]>) -> Option<String> {
     let is_basic = |it: &&[u8]| {
         let scheme = it.get(..6);

@@ -9,9 +9,9 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 
 /// The domain of `ErrorInfo`.
 const DOMAIN: &str = "libra";
-/// Spark's Scala client fails on an error that does not name an exception class.
+/// The exception class that errors for drivers name. Spark's Scala client fails on an error without such a class.
 const EXCEPTION_CLASSES: &str = "[\"org.apache.spark.SparkSQLException\"]";
-/// Drivers give up when the retry delay is longer.
+/// Maximum retry delay in an error for drivers. Drivers give up if the delay is longer.
 const MAX_RETRY_SECONDS: u64 = 60;
 
 /// Why a gRPC call failed.
@@ -94,8 +94,8 @@ pub(super) fn for_operators(error: &ServiceError) -> Status {
     Status::with_error_details(status_code(code), &error.message, details)
 }
 
-/// The status for database drivers. Drivers show only the message, and most of them retry a call only if it is
-/// UNAVAILABLE. So all temporary errors have that status, except that of a user who has reached their own share.
+/// The status for database drivers. Drivers show only the message, and most of them retry a call only if its status is
+/// UNAVAILABLE. So all temporary errors are UNAVAILABLE, unless a user has used up their own share of a limit.
 pub(super) fn for_drivers(error: &ServiceError) -> Status {
     let code = code_of(error);
     let status = match status_code(code) {

@@ -1,4 +1,4 @@
-//! `/batches`: a batch has the number of its id, so `/batches/7` is `batch-7`.
+//! The routes below `/batches`. Livy's batch id is the number in Libra's id, so `/batches/7` is `batch-7`.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::request::NewBatch;
 
 /// Number of lines in a page of a log, if the request has no `size`. Also Livy's default.
 const PAGE_LINES: i64 = 100;
-/// Number of lines in the answer with a batch.
+/// Number of log lines in a response that describes a batch.
 const SHOWN_LINES: i64 = 10;
 /// How long the answer to a deletion waits until the program has ended. A program gets 10 s to end by itself.
 const STOP_WAIT: Duration = Duration::from_secs(20);
@@ -133,7 +133,8 @@ pub(crate) async fn log(
     Ok(Json(body))
 }
 
-/// Cancels a batch. Livy forgets a deleted batch, but Airflow can only submit it again if it stays visible as `killed`.
+/// Cancels a batch. Livy forgets a deleted batch, but Libra keeps the batch visible as `killed`. Otherwise Airflow
+/// could not submit the batch again.
 pub(crate) async fn delete(
     State(front): State<Front>,
     call: Call,
@@ -142,7 +143,7 @@ pub(crate) async fn delete(
     let id = BatchId(number);
     let cancelling = front.service().cancel_batch(&call.caller, id);
     cancelling.await.map_err(|error| not_found(error, number))?;
-    // Another run of the batch must not meet this one.
+    // Waits for the program's end, so that the next run of the batch does not overlap with this run.
     let until = Instant::now() + STOP_WAIT;
     let _ended = front.service().batch(&call.caller, id, until).await;
     Ok(Json(json!({"msg": "deleted"})))

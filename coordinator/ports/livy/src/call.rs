@@ -62,19 +62,19 @@ impl Call {
         })
     }
 
-    /// The same call for `proxyUser` in the body, if the caller may act for this user.
+    /// Returns this call on behalf of the body's `proxyUser`, if the caller may act for that user.
     ///
     /// # Errors
-    /// When the user is somebody else, and the caller is no administrator.
+    /// When the user is somebody else, and the caller is not an administrator.
     pub(crate) fn on_behalf_of(self, proxy_user: Option<&str>) -> Result<Self, ServiceError> {
         let user = proxy_user.filter(|name| !name.is_empty()).map(claimed_user);
         self.for_user(user)
     }
 
-    /// The same call for the owner of a session or batch.
+    /// Returns this call on behalf of the owner of a session or batch.
     ///
     /// # Errors
-    /// When the owner is somebody else, and the caller is no administrator.
+    /// When the owner is somebody else, and the caller is not an administrator.
     pub(crate) fn for_owner(self, owner: &str) -> Result<Self, ServiceError> {
         self.for_user(owner.parse().ok())
     }
@@ -84,8 +84,8 @@ impl Call {
         Ok(Self { caller, ..self })
     }
 
-    /// The pool for a new session or batch: the one in the header, or the one that `queue` names. Other clusters call
-    /// their queues otherwise, so an unknown queue means the user's default pool.
+    /// The pool for a new session or batch: the pool in the header, or the pool that `queue` names. Other clusters have
+    /// different queue names, so an unknown queue means the user's default pool.
     pub(crate) fn pool(&self, service: &Service, queue: Option<&str>) -> String {
         let is_pool = |name: &&str| service.view(|registry| registry.pool(name).is_some());
         let named = self.pool.as_ref().map(ToString::to_string);
@@ -140,7 +140,7 @@ fn check_head(front: &Front, request: &Request) -> Result<(), ServiceError> {
     front.check_page(request)
 }
 
-/// Authenticates a request. Waits for a leader if none is known, because a token can only be checked with one.
+/// Authenticates a request. Waits for a leader if none is known, because checking a token needs a leader.
 async fn authenticate(front: &Front, operation: String, request: &Parts) -> Access {
     let peer = request.extensions.get::<Peer>();
     let peer = peer.cloned().unwrap_or_default();

@@ -41,7 +41,8 @@ use refusal::Refusal;
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Extra time for the server to stop, after the grace period of its requests.
 const END_MARGIN: Duration = Duration::from_secs(1);
-/// The Python package `livy` refuses SQL sessions if it reads another version: it takes 0.10 for older than 0.5.
+/// The Livy version that Libra reports. The Python package `livy` thinks that 0.10 is older than 0.5, and would then
+/// refuse SQL sessions.
 const LIVY_VERSION: &str = "0.9.0-incubating";
 
 /// Serves clients until `closing` is cancelled.

@@ -53,7 +53,7 @@ impl LineIndex {
     }
 }
 
-/// The lines that a client gets: the first one and the one after the last one.
+/// The range of lines that a client gets. The start is inclusive, and the end is exclusive.
 pub(crate) fn range(total: u64, from: Option<u64>, size: i64) -> (u64, u64) {
     // Livy sends all lines for a negative size.
     let size = u64::try_from(size).unwrap_or(u64::MAX);

@@ -13,8 +13,8 @@ use crate::lines::{LineIndex, range};
 /// Maximum number of batches whose lines are remembered.
 const MAX_INDEXES: usize = 100;
 
-/// Remembers where the lines of recent logs begin. Airflow reads a log in pages of 100 lines, and without this each
-/// page would need the whole log. Cheap to clone.
+/// Remembers where the lines of recent logs begin. Airflow reads a log in pages of 100 lines. Without these indexes,
+/// Libra would have to read the whole log for each page. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Logs(Arc<Mutex<BTreeMap<BatchId, LineIndex>>>);
 
@@ -29,8 +29,8 @@ pub(crate) struct Page {
 }
 
 impl Logs {
-    /// Reads up to `size` lines from the line `from` on. Without `from`, the last lines. A negative size means as many as
-    /// a page can have. `last` is shown as the last line of the log.
+    /// Reads up to `size` lines, starting at line `from`. Without `from`, reads the last lines. A negative `size` means
+    /// the maximum page size. `last` is shown as the last line of the log.
     pub(crate) async fn page(
         &self,
         service: &Service,

@@ -19,8 +19,8 @@ impl From<ServiceError> for Refusal {
 impl Refusal {
     fn status(&self) -> u16 {
         match self.0.code {
-            // Clients send a request again after any status from 500 on, even if it runs a statement. So they must not
-            // see such a status if the request may have taken effect.
+            // Clients retry a request after any status of 500 or above, even if the request runs a statement. So
+            // clients must not see such a status if the request may have taken effect.
             _ if self.0.outcome_unknown => 409,
             // Livy has deleted such sessions.
             ErrorCode::SessionClosed | ErrorCode::SessionFailed => 404,

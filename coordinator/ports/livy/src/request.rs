@@ -48,7 +48,7 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// The settings of Spark that the request asks for. Settings of the Livy server itself are left out.
+    /// The Spark settings that the request asks for. Settings of the Livy server itself are left out.
     pub(crate) fn conf(&self) -> BTreeMap<String, String> {
         let given = self.conf.iter().flatten();
         let given =

@@ -46,7 +46,7 @@ fn nested(encoded: &bytes::Bytes) -> Value {
     data_type(DataType::nested(encoded))
 }
 
-/// The name of a type without nested ones. Only whole numbers have other names than in SQL.
+/// The name of a type that contains no other types. Only the names of integer types differ from those in SQL.
 fn plain(data_type: &DataType) -> String {
     let name = match &data_type.kind {
         Some(Kind::Byte(_)) => "byte",

@@ -1,7 +1,7 @@
 //! `/sessions`: each Livy session is a session of its own in the registry.
 //!
-//! The registry's id has the session's number in a UUID, and the name of its user. So the number alone leads to the
-//! session, on any node.
+//! A session's id in the registry has two parts: a UUID that contains the session's number, and the user's name. So any
+//! node can find the session by its number alone.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ use crate::call::Call;
 use crate::refusal::Refusal;
 use crate::request::{NewSession, Resources};
 
-/// The first half of the UUIDs, which marks Livy's sessions: `Livy` in ASCII.
+/// The upper 64 bits of the UUID of each Livy session. They begin with `Livy` in ASCII.
 const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;
-/// Numbers have this many bits, so that all programs can read them. Two sessions never get the same number by chance.
+/// Number of bits in a session number: few enough for all programs to read it, and enough to avoid random collisions.
 const NUMBER_BITS: u32 = 53;
 
 fn uuid_of(number: u64) -> String {
@@ -54,7 +54,7 @@ pub(crate) async fn find(
     call: &Call,
     number: u64,
 ) -> Result<SessionSnapshot, ServiceError> {
-    // The user's name follows the UUID in the id, so the session is the next one after the UUID.
+    // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
     let before: SessionId = uuid_of(number).parse().map_err(|_| unknown(number))?;
     let all = SessionFilter::default();
     let page = service.sessions(&call.caller, &all, Some(&before), 1);
@@ -65,7 +65,7 @@ pub(crate) async fn find(
     found.ok_or_else(|| {
         let next = |id| service.view(|it| it.sessions_after(Some(id)).next().cloned());
         ServiceError {
-            // Another user's session: the audit log shows that somebody has tried to use it.
+            // If the session belongs to another user, the audit log shows that somebody has tried to use it.
             is_hidden: next(&before).is_some_and(|it| is_it(&it.session_id)),
             ..unknown(number)
         }
@@ -139,8 +139,8 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
     }
 }
 
-/// The settings of a new session, and the names of those that cannot have an effect. On a shared Spark server, memory and
-/// cores are the same for all sessions.
+/// Returns the settings of a new session, and the names of the settings that cannot have an effect. On a shared Spark
+/// server, memory and cores are the same for all sessions.
 fn conf(service: &Service, resources: &Resources) -> (BTreeMap<String, String>, Vec<String>) {
     let mut conf = resources.conf();
     let mut ignored = Vec::new();

@@ -25,7 +25,7 @@ use crate::{rows, sessions};
 /// How long an answer waits for the end of its statement. dbt asks three times a second, so short statements would take
 /// longer without this wait.
 const END_WAIT: Duration = Duration::from_secs(1);
-/// How long an answer waits for a result whose nodes do not answer.
+/// How long a request waits for a result if the nodes that hold the result do not answer.
 const RESULT_WAIT: Duration = Duration::from_secs(30);
 const RETRY_EVERY: Duration = Duration::from_millis(200);
 
@@ -114,7 +114,7 @@ fn session_id(id: &str) -> Result<SessionId, ServiceError> {
         .map_err(|_| ServiceError::internal("a session has no valid id"))
 }
 
-/// Finds a statement of the session with this number.
+/// Finds a statement that belongs to the Livy session with the given number.
 async fn find(
     service: &Service,
     call: &Call,
@@ -154,7 +154,7 @@ async fn view(
                 data: Data { table },
             }
         }
-        // Some clients wait for `available` only, so a cancelled statement also ends as a failed one.
+        // Some clients wait only for the state `available`, so a cancelled statement is reported as failed.
         StatementState::Failed | StatementState::Cancelled => error_of(statement),
         _ if record.cancel_requested_at_ms != 0 => return Ok(View::new(statement, "cancelling")),
         StatementState::Running => return Ok(View::new(statement, "running")),

@@ -89,7 +89,7 @@ pub(crate) fn check_origin(parts: &Parts) -> Result<String, Problem> {
     }
 }
 
-/// Refuses the request if another user has logged in, in another tab, after the page was opened. The response has a
+/// Refuses the request if another user has logged in from another tab since the page was opened. The response has a
 /// header that makes the page reload.
 pub(crate) fn check_page_user(
     headers: &HeaderMap,

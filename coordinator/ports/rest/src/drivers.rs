@@ -21,7 +21,7 @@ use super::problem::Problem;
 
 /// The header with the secret of a batch's driver.
 const SECRET: &str = "libra-secret";
-/// A long part of a log is stored in pieces of at least this size, because each piece is synced to the disk.
+/// A long piece of log output is written in chunks of at least this size, because each write is synced to disk.
 const MIN_STORED_BYTES: usize = 1 << 20;
 
 pub(super) fn routes() -> Router<Api> {
@@ -66,8 +66,8 @@ struct LogOffset {
     offset: u64,
 }
 
-/// Stores a part of a batch's output. If bytes before it are missing here, the response is 409, and has the length from
-/// which the driver must continue.
+/// Stores a part of a batch's output. If this node lacks earlier bytes, it responds with 409 and the log's length. The
+/// driver must continue from that position.
 async fn log_of_batch(
     State(api): State<Api>,
     BatchPath(id): BatchPath,

@@ -34,7 +34,7 @@ pub fn query(bytes: &[u8]) {
     let _ = query.finish();
 }
 
-/// Parses a value as each header that has a special format.
+/// Uses the input as the value of each header that has a special format, and parses these headers.
 pub fn accept(bytes: &[u8]) {
     let Ok(value) = HeaderValue::from_bytes(bytes) else {
         return;

@@ -52,7 +52,7 @@ impl Metrics {
         }
     }
 
-    /// All metrics of the node, including those of other parts.
+    /// The Prometheus registry with all metrics of the node, including those that other components have added.
     pub fn registry(&self) -> &Registry {
         &self.registry
     }

@@ -38,7 +38,7 @@ impl Default for HttpOptions {
 }
 
 impl HttpOptions {
-    /// The options of the server below the routes.
+    /// The options for the underlying HTTP server.
     pub fn server(&self) -> HttpServerOptions {
         HttpServerOptions {
             header_bytes: self.header_bytes,

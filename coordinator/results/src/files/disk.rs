@@ -19,7 +19,7 @@ const LOGS: &str = "logs";
 const CONTENTS: &str = "contents";
 /// Ending of files that are not complete yet.
 const PART: &str = ".part";
-/// Incomplete files of this age are left over from a process that has ended.
+/// An incomplete file that is at least this old was left behind by a process that has ended.
 const MAX_PART_AGE: Duration = Duration::from_hours(24);
 /// Number of folders for logs, so that no folder has too many files.
 const FOLDERS: u64 = 256;
@@ -60,8 +60,8 @@ fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// See [`super::BatchFiles::append`]. Two calls at the same time do no harm, because both get their bytes from the same
-/// output.
+/// See [`super::BatchFiles::append`]. Concurrent calls do no harm, because they all get their bytes from the same
+/// batch's output.
 pub(super) fn append(path: &Path, offset: u64, data: &[u8]) -> Result<u64, BatchFileError> {
     let mut options = OpenOptions::new();
     let options = options.write(true).create(true).truncate(false);
@@ -149,7 +149,7 @@ fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
     }
 }
 
-/// A content that is not complete yet. Its file is removed when this value is dropped.
+/// The content of an upload that is not complete yet. Dropping this value removes the file.
 #[derive(Debug)]
 pub(super) struct Part {
     file: File,

@@ -3,8 +3,8 @@
 //! - `disk`: the files below `<data-dir>/batches/`.
 //! - `remote`: reads files from other nodes, and copies them.
 //!
-//! **Invariant:** a content has its final name only when it is complete and durable, and its name is its SHA-256. What a
-//! log says to have is durable, too.
+//! **Invariant:** a content gets its final name, its SHA-256, only when it is complete and durable. A log is durable up
+//! to the length that it reports.
 
 mod disk;
 mod remote;
@@ -79,7 +79,7 @@ pub enum BatchFileError {
     /// The received bytes are not those of the file.
     #[error("received other bytes than those of {file}")]
     Damaged { file: String },
-    /// The bytes begin after the end of the log here, which has `length` bytes.
+    /// The new bytes would leave a gap, because this node's log has only `length` bytes.
     #[error("the log has only {length} bytes here")]
     Gap { length: u64 },
 }
@@ -101,7 +101,7 @@ pub struct BatchFiles {
 }
 
 impl ResultStore {
-    /// The files of batches. They are in a folder beside that of the results.
+    /// The files of batches. Their folder is next to the results folder.
     pub fn batch_files(&self) -> BatchFiles {
         BatchFiles {
             store: self.clone(),
@@ -111,8 +111,8 @@ impl ResultStore {
 }
 
 impl BatchFiles {
-    /// Adds bytes to a log, which begin at `offset` of the whole output. Bytes that the log has already are left out.
-    /// Returns the new length, which is durable.
+    /// Appends bytes to a log. `offset` is their position in the whole output. Bytes that the log already has are
+    /// skipped. Returns the new length, which is durable.
     ///
     /// # Errors
     /// When bytes before `offset` are missing, or the disk fails.
@@ -152,8 +152,8 @@ impl BatchFiles {
         Ok(reading.map_err(io::Error::other)??)
     }
 
-    /// Reads at most `most` bytes of a file on this node. Returns them, and the length of the file. There are none at the
-    /// end of the file, and if it is not here.
+    /// Reads at most `most` bytes of a file on this node. Returns the bytes and the file's length. Returns no bytes at
+    /// the end of the file, or if this node does not have the file.
     ///
     /// # Errors
     /// When the disk fails.

@@ -9,12 +9,12 @@ use libra_proto::types::NodeId;
 use super::{BatchFileError, BatchFileKey, BatchFiles, MAX_READ_BYTES};
 use crate::peer::Peers;
 
-/// Number of bytes per second that a node can at least copy. Timeouts are calculated with this speed.
+/// The lowest expected speed at which a node copies, in bytes per second. Timeouts are calculated with this speed.
 const MIN_COPIED_BYTES_PER_SECOND: u64 = 4 << 20;
 
 impl BatchFiles {
-    /// Reads the next bytes of a file, from this node or from one of its holders. There are none at the present end of
-    /// the file.
+    /// Reads the next bytes of a file, from this node or from one of the file's holders. Returns no bytes at the
+    /// current end of the file.
     ///
     /// # Errors
     /// When no holder answers.
@@ -63,7 +63,7 @@ impl BatchFiles {
         }
     }
 
-    /// The length of the file on each of its holders that answers.
+    /// Asks each holder for the length of its copy of the file. Leaves out holders that do not answer.
     pub async fn lengths(&self, key: &BatchFileKey, holders: &[Holder]) -> Vec<(NodeId, u64)> {
         let mut lengths = Vec::new();
         let Some(peers) = self.store.peers() else {
@@ -80,7 +80,7 @@ impl BatchFiles {
         lengths
     }
 
-    /// Whether a file was deleted: all of its holders answer, and none has anything of it.
+    /// Whether a file was deleted: all of its holders answer, and no holder has any part of the file.
     pub async fn is_deleted(&self, key: &BatchFileKey, holders: &[Holder]) -> bool {
         if !matches!(self.length_here(key).await, Ok(None)) {
             return false;
@@ -116,8 +116,8 @@ impl BatchFiles {
         None
     }
 
-    /// Makes other nodes store a copy of a file that this node has. Returns the nodes that have it then; they can be
-    /// fewer than `wanted`.
+    /// Makes other nodes store a copy of a file that this node has. Returns the nodes that have the file afterwards.
+    /// There may be fewer than `wanted`.
     pub async fn spread(&self, key: &BatchFileKey, length: u64, wanted: usize) -> Vec<NodeId> {
         let mut copies = Vec::new();
         let Some(peers) = self.store.peers() else {
@@ -169,10 +169,10 @@ impl BatchFiles {
         Ok(copying.await?)
     }
 
-    /// Fetches a file from the node `holder`, and stores it here. Returns when it is durable.
+    /// Fetches a file from the node `holder`, and stores it on this node. Returns when the file is durable.
     ///
     /// # Errors
-    /// When the node does not answer, has less of the file, or the file cannot be stored.
+    /// When `holder` does not answer or has only a part of the file, or when the file cannot be stored.
     pub(crate) async fn fetch(
         &self,
         key: &BatchFileKey,
@@ -189,7 +189,7 @@ impl BatchFiles {
                 Ok(())
             }
             BatchFileKey::Content(sha256) => {
-                // A content that is here already is stored again, because it may be about to be removed.
+                // Stores the content even if this node has it, because the old file may be about to be removed.
                 let mut upload = self.upload().await?;
                 while upload.length() < length {
                     let data = self.read_from(holder, key, upload.length()).await?;

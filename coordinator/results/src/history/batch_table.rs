@@ -7,7 +7,7 @@ use rusqlite::{Transaction, params};
 
 use super::sums::Additions;
 
-/// SQL that creates the table. Versions of Libra that do not know it can still use the file.
+/// SQL that creates the table. Versions of Libra that do not know the table can still use the file.
 pub(super) const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS batches (
         batch INTEGER PRIMARY KEY, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
@@ -43,7 +43,7 @@ pub(super) fn insert(
     if added == 0 {
         return Ok(());
     }
-    // Only its usage counts, not its number, because a batch is no statement.
+    // The batch adds its usage to the sums, but does not increase the number of statements.
     let counted = StatementRecord {
         user: batch.user.clone(),
         pool: batch.pool.clone(),

@@ -138,7 +138,7 @@ impl History {
         .await
     }
 
-    /// The ids of those among `batches` that the history has.
+    /// Returns the ids in `batches` that are in the history.
     ///
     /// # Errors
     /// When the history's file cannot be read.

@@ -5,8 +5,8 @@
 //! summary: the number of its statements, and a checksum of their ids. The other node answers with its statements of
 //! all blocks in which the summaries differ.
 //!
-//! In the same way, a node takes the daily sums of usage from other nodes, if it has counted less. So a node with a new
-//! disk also has the usage of statements that no history has any more.
+//! In the same way, a node takes the daily sums of usage from other nodes that have counted more. So a node with a new
+//! disk also gets the usage of statements that are no longer in any history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -61,8 +61,8 @@ pub async fn exchange(
         let now_ms = now_ms();
         let kept_ms = u64::try_from(kept.time.as_millis()).unwrap_or(u64::MAX);
         let since_ms = now_ms.saturating_sub(kept_ms);
-        // After a restart, all ended statements and batches of the registry are written to the history again. They would
-        // be counted twice if the history had removed them before.
+        // After a restart, all ended statements and batches of the registry are written to the history again. They
+        // would be counted twice if the history had already removed them.
         let kept_from_ms = raft.view(|registry| {
             let statement = registry.first_ended().map(|(ended_ms, _)| ended_ms);
             let ended_ms = statement.into_iter().chain(registry.first_ended_batch());
@@ -163,7 +163,7 @@ impl MissingEntries {
     }
 }
 
-/// The numbers of our blocks that are not equal to the other node's.
+/// Returns the numbers of the blocks whose summaries differ between this node and the other node.
 fn differing(ours: Vec<HistoryBlock>, theirs: Vec<HistoryBlock>) -> VecDeque<u64> {
     let theirs: BTreeMap<u64, HistoryBlock> = theirs
         .into_iter()
@@ -217,8 +217,8 @@ impl History {
         })
     }
 
-    /// Returns all statements of this history, ordered by id, and before them the daily sums of usage, except for the
-    /// latest days.
+    /// Returns all entries of this history. The daily sums of usage come first, without those of the latest days. The
+    /// statements follow, ordered by id.
     ///
     /// # Errors
     /// When the history's file cannot be read.
@@ -266,7 +266,7 @@ impl History {
         Ok(self.write(statements).await? + n_batches)
     }
 
-    /// Takes the usage of a day from another history, if that one has counted more.
+    /// Takes a day's usage from another history, if the other history has counted more.
     ///
     /// # Errors
     /// When the history's file cannot be written.

@@ -8,7 +8,7 @@ use rusqlite::{OptionalExtension as _, params};
 
 use super::store::{History, HistoryError, decode};
 
-/// Larger profiles are not kept. Compressed, in bytes.
+/// Maximum size of a compressed profile, in bytes. Larger profiles are not kept.
 const MAX_BYTES: usize = 64 << 10;
 
 impl History {

@@ -41,8 +41,8 @@ pub async fn record(raft: Handle, history: History) {
             from = (until_ms, next);
         }
         if is_last {
-            // Next time, reads all statements again that ended in the same millisecond as the last one written,
-            // because more statements can still end in this millisecond.
+            // More statements can still end in the same millisecond as the last written statement. So the next round
+            // reads all statements of that millisecond again.
             from.1 = JobId(0);
             let (until_ms, ended_at_until) = (from.0, ended_at_until.clone());
             history.set_written(Written {
@@ -57,8 +57,9 @@ pub async fn record(raft: Handle, history: History) {
     }
 }
 
-/// Adds the usage of each statement to the history soon after the registry has it, until the registry closes. The usage
-/// comes some time after the statement's end, when [`record`] has usually written the statement.
+/// Adds each statement's usage to the history soon after the usage reaches the registry. Runs until the registry
+/// closes. The usage arrives some time after the statement's end, so [`record`] has usually written the statement by
+/// then.
 pub async fn record_usage(raft: Handle, history: History) {
     let mut changes = raft.subscribe();
     let mut from = (0, JobId(0));

@@ -25,9 +25,9 @@ pub struct Search {
     pub filter: StatementFilter,
     /// Only statements of this user. Applies in addition to `filter`.
     pub owner: Option<String>,
-    /// Only statements that were accepted before this statement.
+    /// Selects only statements that were accepted before the given statement.
     pub before: Option<JobId>,
-    /// Only statements that ended before this statement, given by its end (ms since the Unix epoch) and its id.
+    /// Selects only statements that ended before the one with this end time (ms since the Unix epoch) and id.
     pub ended_before: Option<(u64, JobId)>,
     /// Maximum number of statements on the page, or of users for [`History::run_times`].
     pub limit: usize,
@@ -65,8 +65,8 @@ impl History {
         self.read(move |connection| search.run(connection)).await
     }
 
-    /// Returns statistics for each user about the matching statements, sorted by total run time, longest first. At
-    /// most `limit` users.
+    /// Returns statistics about the matching statements, for each user. Returns at most `limit` users, sorted by total
+    /// run time, longest first.
     ///
     /// # Errors
     /// When the history's file cannot be read.
@@ -93,8 +93,8 @@ impl History {
         .await
     }
 
-    /// Returns what statements have consumed, those with the longest core time first. Contains all days of the last 13
-    /// months.
+    /// Returns the sums of what statements have consumed, sorted by core time, longest first. The sums cover all days
+    /// of the last 13 months.
     ///
     /// # Errors
     /// When the history's file cannot be read.

@@ -313,7 +313,7 @@ fn insert(
     Ok(true)
 }
 
-/// Adds the usage of a statement that the history already has. Does nothing if the history has the usage too.
+/// Adds the usage of a statement that is already in the history. Does nothing if the usage is already stored.
 fn add_usage(
     transaction: &Transaction<'_>,
     statement: &StatementRecord,

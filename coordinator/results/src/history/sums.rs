@@ -4,7 +4,7 @@
 //! A statement counts on the day (UTC) of its end. A node that has missed statements takes the sums of whole days from
 //! another node, once the days are over.
 //!
-//! **Invariant:** a statement counts once. Therefore, nothing is added to the sums that come from another node.
+//! **Invariant:** a statement counts once. Therefore, sums that were copied from another node are never increased.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,10 +16,10 @@ use rusqlite::{Connection, OptionalExtension, Row, Transaction, params};
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 /// 13 months.
 const DAYS_KEPT: u64 = 397;
-/// Maximum number of a user's tags that have sums of their own on one day. Further tags are not counted.
+/// Maximum number of tags per user and day that get their own sums. Further tags are not counted.
 const MAX_TAGS: u64 = 1_000;
 
-/// SQL that creates the tables. Versions of Libra that do not know them can still use the file.
+/// SQL that creates the tables. Versions of Libra that do not know these tables can still use the file.
 pub(super) const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS counted_days (
         day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
@@ -57,7 +57,7 @@ pub struct UsageReport {
     pub by: UsageBy,
     /// Only statements of this user.
     pub user: Option<String>,
-    /// Only statements that ended on a day with a time in this range, in milliseconds since the Unix epoch.
+    /// Selects the statements that ended on a day that overlaps this range. In milliseconds since the Unix epoch.
     pub period_ms: Range<u64>,
 }
 
@@ -71,7 +71,7 @@ pub struct NamedUsage {
 }
 
 impl UsageReport {
-    /// Returns the sums, those with the longest core time first.
+    /// Returns the sums, sorted by core time, longest first.
     pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
         let (name, rows) = match self.by {
             UsageBy::User => ("user", "tag = ''"),
@@ -98,17 +98,17 @@ impl UsageReport {
     }
 }
 
-/// What ended statements add to the sums. It is written once for all statements of a transaction, because many of them
-/// belong to the same sums.
+/// The amounts that ended statements add to the sums. The amounts are written once per transaction, because many
+/// statements belong to the same sums.
 #[derive(Debug, Default)]
 pub(super) struct Additions {
-    /// By day, and there by user, pool and tag: the number of statements, and what they have consumed.
+    /// The number of statements and their usage. The outer key is the day. The inner key is user, pool and tag.
     days: BTreeMap<u64, BTreeMap<[String; 3], (u64, Usage)>>,
 }
 
 impl Additions {
-    /// Counts a statement on the day on which it ended. `statements` is 0 if the statement itself was counted before,
-    /// without its usage.
+    /// Counts a statement on the day on which it ended. `statements` is 0 if the statement was already counted and only
+    /// its usage is new.
     pub(super) fn count(&mut self, statement: &StatementRecord, statements: u64) {
         let day = statement.completed_at_ms / DAY_MS;
         let sums = self.days.entry(day).or_default();
@@ -128,7 +128,7 @@ impl Additions {
              ON CONFLICT DO UPDATE SET statements = statements + ?2, tasks = tasks + ?3 WHERE NOT is_copied",
         )?;
         for (day, sums) in self.days {
-            // The sums of tags contain the same statements once more.
+            // Skips the sums by tag, because they count the same statements again.
             let pools = sums.iter().filter(|([_, _, tag], _)| tag.is_empty());
             let (statements, tasks) = pools.fold((0, 0), |total, (_, (statements, usage))| {
                 (total.0 + statements, total.1 + usage.tasks)
@@ -183,8 +183,8 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
     Ok(())
 }
 
-/// The days whose sums other nodes may take: those that come from another node themselves, and those that ended at
-/// least a day before the last statement.
+/// Returns the days whose sums other nodes may copy. A day qualifies if its sums were themselves copied from another
+/// node, or if it ended at least a day before the last statement.
 pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<CountedDay>> {
     let mut query = connection.prepare_cached(
         "SELECT day, statements, tasks FROM counted_days
@@ -222,7 +222,7 @@ pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDa
 /// Takes the sums of a day from another node, if that node has counted more.
 pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqlite::Result<()> {
     let day = copy.day;
-    // The sums of tags contain the same statements once more.
+    // Skips the sums by tag, because they count the same statements again.
     let pools = copy.sums.iter().filter(|sum| sum.tag.is_empty());
     let theirs = pools.fold((0, 0), |(statements, tasks), sum| {
         let usage = sum.usage.unwrap_or_default();
@@ -255,7 +255,7 @@ pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Reads the columns [`SUMS`], which must be the first of the row.
+/// Reads the columns [`SUMS`], which must come first in the row.
 fn sum_of(row: &Row<'_>) -> rusqlite::Result<(u64, Usage)> {
     let usage = Usage {
         core_ms: row.get(1)?,

@@ -278,7 +278,7 @@ impl Peers {
         within(node, self.copy_timeout(), client.read_history(request)).await
     }
 
-    /// Reads the next bytes of a file of a batch from `node`.
+    /// Reads the next bytes of a batch's file from `node`.
     pub(crate) async fn read_file(
         &self,
         node: NodeId,
@@ -296,7 +296,7 @@ impl Peers {
         within(node, self.response_timeout(), client.read_file(request)).await
     }
 
-    /// Makes `node` fetch a file of a batch from the node `holder`.
+    /// Makes `node` fetch a batch's file from the node `holder`.
     pub(crate) async fn copy_file(
         &self,
         node: NodeId,

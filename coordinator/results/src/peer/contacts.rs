@@ -1,4 +1,4 @@
-//! Records to which other nodes this node is connected. This is known even if the cluster has no leader.
+//! Records which other nodes this node is connected to. The records are available even if the cluster has no leader.
 //!
 //! **Invariant:** a node counts as connected while its stream of live statuses is open. If a node no longer answers,
 //! the connection's pings end the stream.
@@ -19,7 +19,7 @@ pub struct Contacts(Arc<Mutex<HashMap<NodeId, Contact>>>);
 struct Contact {
     is_open: bool,
     was_heard: bool,
-    /// When the stream was opened or ended. If the stream was never open: when this node first tried to connect.
+    /// When the stream was opened or ended. If it was never open, the time of the first attempt to connect.
     at: Instant,
 }
 

@@ -1,4 +1,4 @@
-//! Calls to other nodes, except for those of Raft: about results, the history, and the live status of statements.
+//! Calls to other nodes about results, the history, and the live status of statements. Raft's calls are not included.
 //!
 //! - [`Peers`]: the client for calls to other nodes. Keeps its connections.
 //! - [`PeerDirectory`]: the nodes of the cluster.
@@ -37,7 +37,7 @@ pub struct PeerNode {
     pub store_uuid: String,
 }
 
-/// Finds the nodes of the cluster. [`Peers`] uses this for each call, so the methods must not block.
+/// Finds the nodes of the cluster. [`Peers`] uses the directory for each call, so the methods must not block.
 pub trait PeerDirectory: Send + Sync + 'static {
     /// Finds a node by its id. `None` = the node is not known.
     fn node(&self, id: NodeId) -> Option<PeerNode>;

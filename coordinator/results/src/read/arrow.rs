@@ -27,7 +27,7 @@ const STEP_BYTES: usize = 512 << 10;
 /// The state of an Arrow download.
 pub(super) struct Progress {
     pub(super) cursor: Cursor,
-    /// The remaining rows, if the download has only a part of the result. `None` = the whole result.
+    /// The rows that remain to be sent, if only a part of the result is downloaded. `None` = the whole result.
     left: Option<Range<u64>>,
     /// The schema message that was sent, and the schema in it. `None` = no schema was sent yet.
     schema: Option<(Bytes, Schema)>,

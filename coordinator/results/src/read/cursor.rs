@@ -50,7 +50,7 @@ impl Cursor {
         }
     }
 
-    /// Continues at the same position in `sealed`, which has the next records of the same result, or all of them.
+    /// Continues at the same position in `sealed`. `sealed` holds the next records of this result, or the whole result.
     pub(super) fn continue_in(&mut self, sealed: &Arc<Sealed>) {
         self.sealed = Arc::clone(sealed);
         self.remote_stream = RemoteStream::default();

@@ -117,7 +117,7 @@ impl Following {
     }
 }
 
-/// The error for a reader that has read other rows than those of the final result.
+/// The error for a reader that has already read rows that differ from the final result.
 pub(crate) fn changed(job: JobId) -> ReadError {
     let cause = "another node took the statement over and wrote other rows".to_owned();
     ReadError::Damaged { job, cause }

@@ -12,8 +12,8 @@ use super::{ReadError, ResultReader, Sealed};
 use crate::ipc;
 use crate::render::{self, RenderOptions};
 
-/// Length of a page's text in bytes after which the page ends, even if it has fewer rows than requested. This limits
-/// the memory.
+/// A page ends when its text reaches this many bytes, even if the page has fewer rows than requested. This limits
+/// memory use.
 const PAGE_BYTES: usize = 32 << 20;
 
 /// A page with some rows of a result.

@@ -10,8 +10,8 @@ use tonic::Streaming;
 
 use crate::peer::{PeerError, Peers};
 
-/// Maximum number of bytes that are skipped by reading and ignoring them. For a longer distance, a new stream is
-/// opened. For a shorter one, a new stream would not be faster, because this many bytes may be on their way already.
+/// Maximum number of bytes that are skipped by reading and discarding them. To skip more, a new stream is opened. For
+/// fewer bytes, a new stream would not be faster, because this many bytes may already be on their way.
 const MAX_SKIPPED_BYTES: u64 = 512 << 10;
 
 /// A stream with the bytes of a file on another node, and the position in the file.

@@ -1,5 +1,5 @@
-//! Creates the Arrow schema for a result without batches, as Spark would have sent it with a batch. A result has no
-//! batches if the first one exceeds a limit.
+//! Creates the Arrow schema for a result without batches. It is the schema that Spark would have sent with a batch. A
+//! result has no batches if its first batch exceeds a limit.
 //!
 //! **Invariant:** this module is pure. Names, nullability and field metadata are the same as in Spark 4.3.
 

@@ -13,11 +13,11 @@ use crate::render;
 
 /// Maximum number of rows in a sheet, without the row for the names of the columns.
 pub const MAX_SHEET_ROWS: u64 = 1_048_575;
-/// Maximum size of the values in bytes. The file takes time and room on the disk, which others need too.
+/// Maximum total size of the values, in bytes. Limits the time and the disk space that one workbook takes.
 const MAX_SHEET_BYTES: usize = 256 << 20;
 
 impl ResultReader {
-    /// Writes the result to a file without a name in `folder`, and returns the file, open at its start. Rows after
+    /// Writes the result to an unnamed file in `folder`. Returns the open file, positioned at its start. Rows after
     /// [`MAX_SHEET_ROWS`] are left out.
     ///
     /// # Errors

@@ -12,9 +12,9 @@ use super::write_text;
 const MAX_DIGITS: usize = 15;
 /// Maximum number of characters in a cell.
 const MAX_TEXT: usize = 32_767;
-/// Excel's number for 1970-01-01. It counts days.
+/// Excel's day number for 1970-01-01.
 const UNIX_EPOCH: f64 = 25_569.0;
-/// The first day that Excel numbers as other programs do, 1900-03-01, and the day after the last one.
+/// Day numbers from 1900-03-01 to Excel's last day. Excel numbers earlier days differently from other programs.
 const DAYS: std::ops::Range<f64> = 61.0..2_958_466.0;
 const MICROS_PER_DAY: f64 = 86_400_000_000.0;
 

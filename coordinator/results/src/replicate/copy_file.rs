@@ -1,5 +1,5 @@
-//! The file in which this node stores its copy of a result that another node writes (the *owner*). All functions may
-//! block.
+//! The file in which this node stores its copy of a result. Another node, the *owner*, writes the result. All functions
+//! may block.
 //!
 //! **Invariant:** bytes are only appended if all earlier bytes are the same as in the owner's file. After a failed
 //! write or sync, the file accepts no more data.

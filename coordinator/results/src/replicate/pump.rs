@@ -30,7 +30,7 @@ const FLUSH_AFTER_BYTES: u64 = 1 << 20;
 /// Number of bytes per second that every node can read and hash. Timeouts are calculated with this speed.
 const MIN_HASHED_BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// How much of the owner's file a copy should have.
+/// How much of the owner's file the copy should contain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Goal {
     /// Number of bytes in the owner's file.

@@ -22,7 +22,7 @@ use crate::peer::{PeerError, Peers};
 use crate::store::format::HEADER_LEN;
 use crate::store::{ResultStore, names, scan};
 
-/// Maximum time to wait for a node's answer while no copy is found.
+/// Maximum time to wait for a node's answer, as long as no copy has been found.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// Maximum time to wait for the answers of other nodes if a copy was already found. This time is shorter, because
 /// Spark can send again what is missing in the copy.

@@ -1,4 +1,4 @@
-//! Manages all copies of an unfinished result, on its owner.
+//! Runs on the owner of an unfinished result, and manages all copies of that result.
 //!
 //! **Invariant:** once a copy has caught up with the owner's file, it never lacks more than [`MAX_BYTES_BEHIND`]
 //! bytes, because the owner waits for it. The owner does not wait for a new copy that has not caught up yet. Nor does

@@ -1,8 +1,8 @@
 //! Caches data about recently used files: their indexes, so that the next page does not read the whole file again, and
 //! the bytes of small files.
 //!
-//! **Invariant:** data of a file is only returned to callers with the manifest that the file has matched. Cached bytes
-//! have been compared with the hash in this manifest.
+//! **Invariant:** a file's data is only returned to callers that pass the manifest against which the file was checked.
+//! Cached bytes have been compared with the hash in this manifest.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -24,7 +24,7 @@ pub struct Disk {
 pub enum Threads {
     /// Tokio's threads for blocking operations.
     Own,
-    /// The caller's thread. For simulations, whose clock does not advance while another thread works.
+    /// The caller's thread. Simulations use it, because their clock does not advance while another thread works.
     Callers,
 }
 

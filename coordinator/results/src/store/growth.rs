@@ -62,8 +62,8 @@ impl NewestRecords {
         }
     }
 
-    /// Removes the parts before position `at` from memory. They must be in the file, or the client must have received
-    /// them.
+    /// Removes the parts before position `at` from memory. These parts must already be in the file, or the client must
+    /// have received them.
     pub(crate) fn drop_before(&self, at: u64) {
         let mut records = self.0.lock();
         let gone = records.parts.partition_point(|(from, _)| *from < at);
@@ -185,8 +185,8 @@ impl Piece {
         self.parts.iter().map(|(_, part)| part.len() as u64).sum()
     }
 
-    /// Reads `length` bytes at position `at`, which must be the head, the id or the payload of a record. `None` if the
-    /// piece does not contain them.
+    /// Reads `length` bytes at position `at`. The bytes must be the head, the id or the payload of a record. `None` if
+    /// the piece does not contain them.
     pub fn read(&self, at: u64, length: usize) -> Option<Bytes> {
         if length == 0 {
             return Some(Bytes::new());

@@ -21,7 +21,7 @@ pub struct Index {
     marks: Vec<Mark>,
     stride: u64,
     batches: u64,
-    /// Position of the first piece of a batch whose last piece was not added yet.
+    /// Position of the first piece of the current batch, until the batch's last piece is added.
     batch_start: Option<u64>,
 }
 

@@ -70,19 +70,19 @@ pub struct StoreOptions {
     pub store_uuid: String,
     /// Maximum size of a stored result.
     pub limits: Limits,
-    /// Maximum size in bytes of a result that the registry itself stores, if it has room. 0 = the registry stores no
-    /// results.
+    /// Maximum size in bytes of a result that is stored in the registry, if the registry has room. 0 = the registry
+    /// stores no results.
     pub inline_bytes: usize,
 }
 
 /// The part of the registry that the result store uses.
 #[async_trait]
 pub trait ReplicaRegistry: Send + Sync + 'static {
-    /// Records the nodes that have copies of an unfinished result, the owner first. This may fail, and nobody waits
-    /// for it, because the nodes are only needed if the owner dies.
+    /// Records the nodes that have copies of an unfinished result, the owner first. The call may fail, and nobody waits
+    /// for it, because the list of nodes is only needed if the owner dies.
     async fn note(&self, job: JobId, epoch: Epoch, nodes: Vec<NodeId>);
 
-    /// Whether the registry has room for a result with this many bytes. Then the result needs no file.
+    /// Whether the registry has room for a result with this many bytes. A result in the registry needs no file.
     fn has_room(&self, bytes: u64) -> bool;
 }
 

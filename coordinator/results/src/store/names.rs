@@ -38,8 +38,8 @@ fn parse(name: &str) -> Option<(JobId, Epoch)> {
     Some((job.parse().ok()?, Epoch(epoch.parse().ok()?)))
 }
 
-/// Creates all folders of the store and syncs them to disk. So a writer only has to sync its new file and the folder
-/// of this file. Also removes incomplete files of an earlier process.
+/// Creates all folders of the store and syncs them to disk. So a writer only has to sync its new file and that file's
+/// folder. Also removes incomplete files that an earlier process has left.
 pub(crate) fn create_root(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     for number in 0..FOLDERS {

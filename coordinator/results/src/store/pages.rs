@@ -81,8 +81,8 @@ fn length(part: &Part) -> u64 {
     part.range.end.saturating_sub(part.range.start)
 }
 
-/// Drops the pages of a part from the page cache. Has no effect on pages that are not durable yet, or if the file was
-/// removed.
+/// Drops the pages of a part from the page cache. Pages that are not durable yet stay in the cache. Does nothing if the
+/// file was removed.
 fn drop_cached_pages(part: &Part) {
     if let (Ok(file), Some(length)) = (File::open(&part.path), NonZeroU64::new(length(part))) {
         let _ = fadvise(file, part.range.start, Some(length), Advice::DontNeed);

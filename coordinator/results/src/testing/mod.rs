@@ -83,8 +83,8 @@ pub(crate) fn stream(
     writer.into_inner().unwrap().into()
 }
 
-/// A batch with the rows from `first` (inclusive) to `first + rows` (exclusive). Columns: the row number, and a text
-/// that is null in every third and empty in every fifth row.
+/// A batch with the rows from `first` (inclusive) to `first + rows` (exclusive). The columns are the row number and a
+/// text. The text is null in every third row, and empty in every fifth row.
 pub(crate) fn batch(first: u64, rows: u64, compression: Option<CompressionType>) -> ResultPart {
     let ids = Int64Array::from_iter_values((first..first + rows).map(u64::cast_signed));
     let names = StringArray::from_iter((first..first + rows).map(name));

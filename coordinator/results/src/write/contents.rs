@@ -121,7 +121,7 @@ impl Contents {
     }
 
     /// Returns a refusal if Spark has left out a piece of a batch before this response, else `None`. `index` is the
-    /// response's number among the pieces of its batch, and 0 for a response that is not a piece.
+    /// response's number among the pieces of its batch. `index` is 0 if the response is not a piece.
     fn out_of_turn(&self, index: u64) -> Option<Decision> {
         let stored = self.chunks;
         (index != stored).then(|| Decision::Refuse {

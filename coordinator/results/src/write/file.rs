@@ -102,14 +102,14 @@ pub(crate) struct ResultFile {
     /// Number of bytes that the running sync makes durable. 0 = no sync is running.
     syncing: u64,
     tracked: TrackedFile,
-    /// The summary from before the result was cut. It is used to check the responses that go directly to a client.
+    /// The summary as it was before the result was cut. Responses that go directly to a client are checked against it.
     uncut: Option<Contents>,
     failed: Option<StoreError>,
 }
 
 impl ResultFile {
-    /// Opens or creates the file, removes an incomplete record at its end, and makes the rest durable. Also makes the
-    /// file's name durable: now, while Spark is working, so that nobody has to wait for this at the end of the result.
+    /// Opens or creates the file, removes an incomplete record at its end, and makes the rest durable. Also syncs the
+    /// file's name now, while Spark is working, so that nobody has to wait for that sync at the end of the result.
     pub(crate) fn open(target: Target) -> Result<Open, StoreError> {
         let Some(file) = lock(&target)? else {
             return Ok(Open::Busy);
@@ -186,8 +186,8 @@ impl ResultFile {
     }
 
     /// Recovers a file that an earlier writer has left: removes an incomplete record at the end, and makes everything
-    /// durable. If the result was cut at a limit, also adds the record that marks the cut, in case the earlier writer
-    /// stopped before it wrote this record. `found` is the length of the file before the recovery.
+    /// durable. If the result was cut at a limit, also adds the record that marks the cut, because the earlier writer
+    /// may have stopped before writing that record. `found` is the length of the file before the recovery.
     fn recover(&mut self, found: u64) -> Result<(), StoreError> {
         if found > self.len {
             let cut = self.file().and_then(|file| file.set_len(self.len));
@@ -331,8 +331,8 @@ impl ResultFile {
         self.record(Kind::Cut, id, rows, &Bytes::new())
     }
 
-    /// If the result was cut, returns a second result in memory, without limits. It takes the rows that go directly to
-    /// a client.
+    /// If the result was cut, returns a second result, which is in memory and has no limits. The second result takes
+    /// the rows that go directly to a client.
     pub(crate) fn take_rest(&mut self) -> Option<Box<Self>> {
         let contents = self.uncut.take()?;
         let limits = Limits {

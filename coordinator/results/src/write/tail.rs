@@ -84,7 +84,7 @@ impl Tail {
         Ok(AppendOutcome::PassedToReader)
     }
 
-    /// Waits until the client has received all but `most` bytes, but not longer than `until`.
+    /// Waits until the client lacks at most `most` bytes. The wait ends at `until` at the latest.
     async fn wait(&mut self, most: u64, until: Instant) -> Wait {
         let (begin, end) = (self.rest.written(), self.rest.len());
         loop {

@@ -123,9 +123,9 @@ impl Writer {
         self.file.as_deref().is_some_and(ResultFile::is_in_memory)
     }
 
-    /// Whether the registry can store the result: it is complete and small enough. A result that was cut at a limit
-    /// needs a file, because its operation still runs in Spark and must be stopped. If this node fails before that,
-    /// another node stops the operation, and needs the stored result.
+    /// Whether the result is complete and small enough for the registry. A result that was cut at a limit needs a file,
+    /// because its operation still runs in Spark and must be stopped. If this node fails before it stops the operation,
+    /// another node does so, and that node needs the stored result.
     fn fits_registry(&self) -> bool {
         let Some(file) = self.file.as_deref().filter(|file| file.is_in_memory()) else {
             return false;
@@ -143,8 +143,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes all appended responses durable, in this node's file and in all copies at the same time. `is_last` = the
-    /// result has ended.
+    /// Makes all appended responses durable, in this node's file and in all copies at the same time. `is_last` is true
+    /// if the result has ended.
     async fn sync_all(&mut self, is_last: bool) -> Result<(), StoreError> {
         let Some(mut copies) = self.copies.take() else {
             return match &self.file {

@@ -26,7 +26,7 @@ use crate::{Caller, Service, ServiceError, batch_submit};
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 /// Maximum size of the exception that a batch's record contains, in bytes. The log has the rest.
 const MAX_ERROR_BYTES: usize = 8 << 10;
-/// Exit code of a program that was ended by a signal is 128 plus the signal's number.
+/// If a signal ends a program, the exit code is this value plus the signal's number.
 const FIRST_SIGNAL_CODE: i32 = 128;
 
 impl Service {
@@ -79,8 +79,8 @@ impl Service {
         self.inner.batch_reports.lock().get(&id).copied()
     }
 
-    /// Notes that the admitted driver of a running batch has sent a report now. Other callers must have no effect here:
-    /// a batch ends if its driver seems to be silent.
+    /// Notes that the admitted driver of a running batch has sent a report now. Do not call this function for anyone
+    /// else's report: a batch must end if its own driver is silent.
     fn note_time_of_report(&self, id: BatchId) {
         let mut reports = self.inner.batch_reports.lock();
         if reports.insert(id, Instant::now()).is_some() {
@@ -95,7 +95,7 @@ impl Service {
         });
     }
 
-    /// Admits the driver if it is the first one. Only this response contains the command.
+    /// Admits the driver unless the batch has another driver. Only the response to an admission has the command to run.
     async fn admit(
         &self,
         caller: &Caller,
@@ -113,7 +113,7 @@ impl Service {
             Ok(_) => return Err(ServiceError::internal("the registry returned no batch")),
             Err(_) => return Ok(self.unwanted()),
         };
-        // If the driver was admitted before, the registry has compared only its name.
+        // If the driver was admitted before, the registry has compared only the driver's name, not its secret.
         let is_admitted = has_driver(&batch, &report.driver, &secret_hash);
         if !is_admitted || batch.state() != BatchState::Running {
             return Ok(self.unwanted());
@@ -165,15 +165,15 @@ impl Service {
             usage,
         });
         match self.try_propose(caller, update).await? {
-            // Refused if the batch has ended in the meantime.
+            // The registry refuses the change if the batch has ended in the meantime.
             Ok(_) | Err(_) => {}
         }
         let latest = self.view(|registry| registry.batch(id).cloned());
         Ok(latest.unwrap_or_else(|| Arc::clone(batch)))
     }
 
-    /// Ends the batch as its driver reports, if a node has the whole log. The driver has tried for a while to send it to
-    /// all nodes that should have it. Upkeep makes the missing copies later.
+    /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
+    /// already tried for a while to send the log to all nodes that should store it. Upkeep makes missing copies later.
     async fn end_reported(
         &self,
         caller: &Caller,
@@ -278,7 +278,7 @@ impl Service {
         if let Some(batch) = known() {
             return Ok(batch);
         }
-        // This node may be behind the one that has admitted the driver.
+        // This node may not have applied the driver's admission yet.
         self.read_index(caller).await?;
         known().ok_or_else(|| ServiceError::unknown_batch(id).hidden())
     }
@@ -325,7 +325,7 @@ fn error_of(report: &BatchDriverReport) -> Option<StatementError> {
     Some(class.error(message))
 }
 
-/// The end of a text, from the beginning of a character.
+/// Returns at most the last `most` bytes of a text, without splitting a character.
 fn last_bytes(text: &str, most: usize) -> &str {
     let mut from = text.len().saturating_sub(most);
     while !text.is_char_boundary(from) {

@@ -14,7 +14,7 @@ use super::logs::{LogStream, unreadable};
 use crate::rejection::refused;
 use crate::{Caller, ErrorCode, Held, Limit, Service, ServiceError};
 
-/// How much of a file arrives between two checks of the limit. Other uploads can take the room meanwhile.
+/// Number of bytes that arrive between two checks of the limit. Other uploads can use up the free space meanwhile.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
 
 /// The bytes of an uploaded file.
@@ -25,14 +25,14 @@ pub type FileStream = LogStream;
 pub struct NewFile {
     pub name: FileName,
     upload: Upload,
-    /// There was room for this length at the last check.
+    /// The file length for which the last check found room.
     checked_length: u64,
     /// Counts the bytes that have arrived, together with those of all other unfinished uploads on this node.
     arrived: Held,
 }
 
 impl Service {
-    /// Starts to store a file for batches of the caller. `length` is its length, as far as it is known.
+    /// Starts to store a file for the caller's batches. `length` is the file's length, if known.
     ///
     /// # Errors
     /// When the caller may not run batches, there is no room for the file, the disk fails, or there is no leader.
@@ -45,7 +45,7 @@ impl Service {
         self.may_run_programs(caller).await?;
         let checked_length = length.unwrap_or_default();
         self.check_upload(caller, &name, checked_length, Vec::new())?;
-        // The share of one user is a matter of the stored files. An unfinished upload may take all that is free.
+        // A user's share applies only to stored files. An unfinished upload may take all the free space.
         let arrived = self.holder(None).hold(Limit::UploadedBytes, 0)?;
         let upload = self.inner.results.batch_files().upload().await;
         let upload = upload.map_err(|error| unreadable(format!("`{name}`"), &error))?;
@@ -101,8 +101,8 @@ impl Service {
         checked.map_err(|rejection| refused(&rejection))
     }
 
-    /// Completes an upload: copies the file to other nodes, and records it. It replaces an earlier file with this name.
-    /// Batches that were submitted before keep the earlier content.
+    /// Completes an upload: copies the file to other nodes, and records the file. The file replaces an earlier file
+    /// with this name. Batches that were already submitted keep the earlier content.
     ///
     /// # Errors
     /// When a limit is reached, the disk fails, or there is no leader.
@@ -112,7 +112,7 @@ impl Service {
         file: NewFile,
     ) -> Result<StoredFile, ServiceError> {
         let (name, length) = (file.name, file.upload.length());
-        // A refused file must not be stored. It is still incomplete, so nothing of it stays.
+        // A refused file must not be stored. The file is still incomplete here, so a refusal leaves nothing behind.
         self.check_upload(caller, &name, length, Vec::new())?;
         let what = format!("`{name}`");
         let sha256 = file.upload.finish().await;
@@ -143,7 +143,7 @@ impl Service {
             self.remove_unneeded(&key).await;
             return Err(refused(&rejection));
         }
-        // An upload of the same content that was refused at the same time may have removed it.
+        // A concurrent upload of the same content may have been refused, and may have removed the content.
         match files.length_here(&key).await {
             Ok(Some(_)) => Ok(StoredFile::of(&file)),
             found => {
@@ -166,7 +166,7 @@ impl Service {
         }
     }
 
-    /// Reads an uploaded file for the driver of a batch, as it was when the batch was submitted.
+    /// Reads an uploaded file for a batch's driver. Returns the content that the file had when the batch was submitted.
     ///
     /// # Errors
     /// When the batch has no driver with this secret or no such file, or no node that has the file answers.

@@ -30,8 +30,8 @@ impl BatchFilter {
 }
 
 impl Service {
-    /// Returns a page of the batches that match the filter, newest first. All are older than `after`, the last batch of
-    /// the page before (`None` = first page). `limit` must be at least 1.
+    /// Returns a page of the batches that match the filter, newest first. `after` is the last batch of the previous
+    /// page (`None` = first page), so only older batches are returned. `limit` must be at least 1.
     ///
     /// # Errors
     /// When there is no leader, or the history cannot be read.

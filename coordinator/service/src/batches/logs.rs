@@ -35,8 +35,8 @@ struct Reader {
 }
 
 impl Service {
-    /// Reads the output of a batch, from the byte `from` on. With `follows`, the stream goes on until the batch has ended.
-    /// Otherwise it ends with what there is now.
+    /// Reads a batch's output, starting at the byte `from`. If `follows` is true, the stream continues until the batch
+    /// has ended. Otherwise the stream ends after the output that exists now.
     ///
     /// # Errors
     /// When there is no such batch, the caller may not read its output, or there is no leader.
@@ -61,7 +61,7 @@ impl Service {
             since: Instant::now(),
         };
         // An error before the first byte becomes an error response, not a broken stream. But a batch that has just been
-        // submitted can be silent for long.
+        // submitted may write no output for a long time.
         let may_be_silent = follows && !found.state().has_ended();
         let first = if may_be_silent {
             None
@@ -81,7 +81,8 @@ impl Service {
         })
     }
 
-    /// Reads the end of a batch's output, at most `most` bytes. Also returns the offset of the first one.
+    /// Reads at most the last `most` bytes of a batch's output. Also returns the offset of the first byte that was
+    /// read.
     ///
     /// # Errors
     /// As [`Self::batch_log`].
@@ -116,8 +117,8 @@ impl Service {
         Ok((from, end))
     }
 
-    /// Stores a part of a batch's output on this node, as its driver sends it. Returns how much this node has then. It can
-    /// be less than `offset`: then the driver continues from there.
+    /// Stores a part of a batch's output on this node, as the driver sends it. Returns the new length of this node's
+    /// copy. If that length is less than `offset`, the driver continues from that length.
     ///
     /// # Errors
     /// When the batch has no driver with this secret, or the disk fails.
@@ -145,7 +146,7 @@ impl Reader {
     /// Waits for the next bytes. `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, ServiceError> {
         loop {
-            // The state is read first: what was written before the end of the batch is then found.
+            // Reads the batch's state before the log. So if the batch has ended, the read finds all of its output.
             let (log, has_ended) = self.log().await?;
             if has_ended && self.at >= log.length {
                 return Ok(None);

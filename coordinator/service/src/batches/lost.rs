@@ -1,4 +1,4 @@
-//! Ends batches whose drivers are gone without a word.
+//! Ends batches whose drivers have disappeared without a final report.
 
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{EndBatch, command};

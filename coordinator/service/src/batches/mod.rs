@@ -4,7 +4,7 @@
 //! - `drivers`: answers the drivers, which run the programs. `lost`: ends batches whose drivers are gone.
 //! - `logs`: the output of the programs. `files`: what users upload.
 //!
-//! The keeper of batches launches the drivers. It is on the leader, in a crate of its own.
+//! The keeper of batches launches the drivers. The keeper runs on the leader, and its code is in another crate.
 
 mod drivers;
 mod files;
@@ -34,7 +34,7 @@ impl Service {
         self.inner.waiters.batches()
     }
 
-    /// Reads a batch. Waits until it has ended, at most until `until`.
+    /// Reads a batch. First waits for the batch to end, but not past `until`.
     ///
     /// # Errors
     /// When there is no such batch, or no leader.

@@ -34,7 +34,7 @@ pub struct BatchSubmission {
 #[derive(Debug, Clone)]
 pub struct SubmittedBatch {
     pub batch: Batch,
-    /// The Idempotency-Key was used before: this is the earlier batch.
+    /// True if the Idempotency-Key was used before, so that the batch is the one from the earlier request.
     pub replayed: bool,
 }
 
@@ -139,7 +139,7 @@ fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceEr
                 "a name, path or URL that does not begin with `-`",
             ));
         } else if reference.contains(',') {
-            // spark-submit takes a list of files as one text.
+            // `spark-submit` takes a list of files as one comma-separated string.
             errors.push(FieldError::new(
                 field,
                 reference,

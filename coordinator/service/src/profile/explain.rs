@@ -11,11 +11,11 @@ use serde::Deserialize;
 
 use super::plan::{Operator, Plan};
 
-/// Shorter delays are not explained, in milliseconds.
+/// Minimum delay that gets an explanation, in milliseconds.
 const MIN_DELAY_MS: u64 = 500;
-/// A task is much longer than a typical one, or reads much more, from this factor on.
+/// A task stands out if it exceeds a typical task's run time or input by this factor.
 const MUCH: u64 = 3;
-/// A join returns many more rows than it gets from this factor, and this number, on.
+/// A join stands out if it multiplies its input rows by at least this factor, and returns `MIN_MATCHES` rows or more.
 const MANY_MATCHES: u64 = 10;
 const MIN_MATCHES: u64 = 1_000_000;
 
@@ -26,7 +26,7 @@ pub(super) struct Report {
     stages: Vec<SparkStage>,
 }
 
-/// Explains why a statement takes its time. `time_ms` is how long it has run.
+/// Explains where a statement spends its time. `time_ms` is how long the statement has run.
 pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
     let Report {
         mut plans,
@@ -71,7 +71,7 @@ fn skew(stage: &SparkStage) -> f64 {
     time(stage.longest_task) / time(stage.typical_task)
 }
 
-/// Work that belongs to no operator, as a step of its own.
+/// Returns an extra step for the work that belongs to no operator.
 fn outside_plan(steps: &[PlanStep], stages: &[SparkStage]) -> Option<PlanStep> {
     let others = stages.iter().filter(|stage| {
         !steps
@@ -132,7 +132,7 @@ fn slowest_step(steps: &[PlanStep], stages: &[SparkStage], total_ms: u64) -> Str
     sentences.join(" ")
 }
 
-/// What the operators of a step do, the first one first.
+/// Describes what the operators of a step do, in the order in which they run.
 fn what_it_does(step: &PlanStep) -> String {
     let mut all: Vec<&str> = step.operators.iter().map(|it| it.what.as_str()).collect();
     all.reverse();
@@ -184,7 +184,7 @@ impl Step<'_> {
         delay_ms >= MIN_DELAY_MS && delay_ms.saturating_mul(4) >= self.total_ms
     }
 
-    /// What has made the step slow. `stage` is the one that took longest.
+    /// Explains what has made the step slow. `stage` is the stage that took longest.
     fn remarks(&self, stage: &SparkStage) -> Vec<String> {
         let mut remarks = Vec::new();
         if self.matters(stage.wait_ms) {
@@ -212,7 +212,7 @@ impl Step<'_> {
         let (longest, typical) = (stage.longest_task?, stage.typical_task?);
         let delay_ms = longest.time_ms.saturating_sub(typical.time_ms);
         let is_much_longer = longest.time_ms >= MUCH * typical.time_ms && self.matters(delay_ms);
-        // If there are only a few tasks, a typical one is not short.
+        // If there are only a few tasks, even the typical task can be long. So the tasks' input is compared, too.
         let reads_much_more =
             longest.rows > MUCH * typical.rows || longest.bytes > MUCH * typical.bytes;
         let is_longer = delay_ms * 2 >= typical.time_ms && self.matters(longest.time_ms);
@@ -231,7 +231,7 @@ impl Step<'_> {
                 "{times} It read no more than the others: its rows need more work, or its machine was slow."
             ));
         };
-        // The step that gets distributed rows is the first one that is computed.
+        // Only a step that reads no table gets distributed rows. The first operator to run receives them.
         let is_distributed = !self.operators.iter().any(|it| it.reads());
         let first = self.operators.iter().rev();
         let key = first
@@ -245,7 +245,7 @@ impl Step<'_> {
         ))
     }
 
-    /// A join in which each row has many matches.
+    /// Returns a remark if the step has a join in which each row has many matches.
     fn many_matches(&self) -> Option<String> {
         let joins = self.operators.iter().filter(|it| it.joins());
         let mut rows = joins.filter_map(|join| Some((self.plan.rows_into(join)?, join.rows?)));

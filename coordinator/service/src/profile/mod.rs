@@ -1,4 +1,4 @@
-//! Why a statement takes its time.
+//! Explains where a statement spends its time.
 //!
 //! Libra's plug-in in Spark knows the plans. Spark forgets old ones, and all of them when it restarts. So each node
 //! keeps the profiles of long statements in its history.
@@ -19,15 +19,15 @@ use tokio::time::sleep;
 use super::{Caller, ErrorCode, Service, ServiceError};
 use explain::{Report, explain};
 
-/// The profiles of statements that ran for at least this long are kept, in milliseconds.
+/// Minimum run time of a statement whose profile is kept, in milliseconds.
 const MIN_RUN_MS: u64 = 1_000;
 /// Pause between two searches for statements whose profiles are kept.
 const KEEP_INTERVAL: Duration = Duration::from_millis(300);
-/// Maximum number of statements of one search.
+/// Maximum number of statements that one search returns.
 const MAX_FOUND: usize = 500;
 
 impl Service {
-    /// Explains why a statement takes its time, or took it.
+    /// Explains where a statement spends or has spent its time.
     ///
     /// # Errors
     /// When there is no such statement, nobody has its plan, or there is no leader.

@@ -10,7 +10,8 @@ use serde::Deserialize;
 pub(super) struct Operator {
     id: u64,
     pub(super) name: String,
-    /// Has the columns in square brackets. It can also have values from the query, so it is not shown.
+    /// Spark's description, which lists columns in square brackets. It is not shown, as it can contain the query's
+    /// values.
     description: String,
     pub(super) rows: Option<u64>,
     /// The stages that have computed the operator.
@@ -24,8 +25,8 @@ struct Words {
     /// A part of the operators' names.
     name: &'static str,
     what: &'static str,
-    /// The columns that decide which rows belong together: a word before them, and the number of their list in the
-    /// operator's description, from 0.
+    /// Describes the key: the columns that decide which rows belong together. The pair has the word to print before the
+    /// columns, and the index (from 0) of their list in the operator's description.
     key: Option<(&'static str, usize)>,
 }
 
@@ -39,7 +40,7 @@ const fn keyed(name: &'static str, what: &'static str, before: &'static str, lis
     Words { name, what, key }
 }
 
-/// The first entry that fits an operator's name counts.
+/// The first entry that matches an operator's name is used.
 static WORDS: [Words; 22] = [
     words("Scan", "reading"),
     words("CartesianProduct", "comparing all rows of"),
@@ -76,9 +77,9 @@ const SILENT: [&str; 9] = [
     "SerializeFromObject",
     "Union",
 ];
-/// Description of an operator that sorts only inside each task, for the operator above it.
+/// If an operator's description contains this text, the operator only sorts inside each task, for the operator above.
 const SORTS_FOR_ANOTHER: &str = "], false, ";
-/// Longer lists of columns are not named in texts.
+/// Maximum length of a list of columns in an explanation. Longer lists are left out.
 const MAX_KEY_CHARS: usize = 60;
 
 impl Operator {
@@ -113,7 +114,7 @@ impl Operator {
         WORDS.iter().find(|words| self.name.contains(words.name))
     }
 
-    /// The columns that decide which rows belong together, with a word before them.
+    /// Returns the word to print before the key, and the key: the columns that decide which rows belong together.
     fn key(&self) -> Option<(&'static str, String)> {
         let (before, list) = self.words()?.key?;
         let columns = lists(&self.description).get(list)?.to_string();
@@ -150,7 +151,7 @@ fn lists(description: &str) -> Vec<&str> {
     lists
 }
 
-/// Removes the numbers that Spark adds to the names of columns, such as `#12L`, and its default orders.
+/// Removes the numbers that Spark adds to column names, such as `#12L`. Also removes Spark's default sort orders.
 fn readable(description: &str) -> String {
     let mut parts = description.split('#');
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -188,8 +189,8 @@ impl Plan {
         Self(operators.collect())
     }
 
-    /// Divides the plan into steps. Spark computes the operators of a step together. Returns the operators of each
-    /// step, the last one first, with the indentation of the step.
+    /// Divides the plan into steps: groups of operators that Spark computes together. Returns each step's indentation
+    /// and operators. The operator that runs last comes first.
     pub(super) fn steps(&self) -> Vec<(u32, Vec<&Operator>)> {
         let inputs: BTreeSet<u64> = self.0.values().flat_map(|it| it.inputs.clone()).collect();
         let roots = self.0.keys().filter(|id| !inputs.contains(id));

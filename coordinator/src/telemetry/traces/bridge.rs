@@ -30,7 +30,7 @@ impl TraceBridge for OtelBridge {
     }
 }
 
-/// Converts the trace context of a parent span into that of OpenTelemetry.
+/// Converts the trace context of a parent span into an OpenTelemetry context.
 pub(super) fn parent_context(parent: &TraceContext) -> Context {
     let span = SpanContext::new(
         TraceId::from_bytes(parent.trace_id.to_be_bytes()),

@@ -95,8 +95,8 @@ impl Exporter {
         let random = Sampler::TraceIdRatioBased(sampled);
         let provider = SdkTracerProvider::builder()
             .with_span_processor(processor)
-            // If a request already belongs to a trace, its sender has decided whether this trace is recorded. Of all
-            // other traces, a random part is recorded.
+            // If a request already belongs to a trace, its sender has decided whether this trace is recorded. All other
+            // traces are sampled at random.
             .with_sampler(Sampler::ParentBased(Box::new(random)))
             .with_resource(resource(config))
             .build();

@@ -73,8 +73,8 @@ impl Step<'_> {
         }))
     }
 
-    /// Returns the batch that was accepted with the same Idempotency-Key. If the registry no longer has it, the record
-    /// only contains its number.
+    /// Returns the batch that was accepted with the same Idempotency-Key. If the registry no longer has the batch, the
+    /// returned record contains only the batch's number.
     fn existing_batch(&self, command: &SubmitBatch) -> Result<Option<BatchRecord>, Rejection> {
         let key = command.idempotency_key.as_str();
         if key.is_empty() {
@@ -125,8 +125,8 @@ impl Step<'_> {
         Ok(uploads.into_values().collect())
     }
 
-    /// The file with this content, also if another upload has replaced it since: as long as one of the user's files or
-    /// unfinished batches has the content.
+    /// Finds the file with this content, even if another upload has replaced the file since. The content must still
+    /// belong to one of the user's files or unfinished batches.
     fn content_of(&self, user: &str, name: &str, sha256: &[u8]) -> Option<StoredFile> {
         let named = self.registry.file(user, name);
         let files = self.registry.files().filter(|it| it.user == user);

@@ -37,7 +37,7 @@ impl Step<'_> {
             BatchState::Queued | BatchState::Starting => {
                 return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
             }
-            // The driver can be admitted before the node that has launched it knows its name.
+            // The driver can be admitted before the launching node knows the driver's name.
             BatchState::Running if is_late_submission(batch, &launch) => {
                 self.registry.update_batch(id, |batch| {
                     batch.launch.get_or_insert_default().submission = launch.submission;
@@ -193,8 +193,8 @@ impl Step<'_> {
         Ok(applied::Result::Batch(self.batch(id)?.clone()))
     }
 
-    /// Cancels a batch. If no driver was admitted, it ends at once: then the program never runs. For a running batch,
-    /// this only records that its driver must stop the program.
+    /// Cancels a batch. If no driver was admitted, the batch ends at once, and the program never runs. For a running
+    /// batch, this function only records that the driver must stop the program.
     pub(super) fn stop_batch(&mut self, id: BatchId) {
         let Ok(batch) = self.batch(id) else { return };
         if batch.state().has_ended() || batch.cancel_requested_at_ms != 0 {
@@ -245,7 +245,8 @@ impl Step<'_> {
     }
 }
 
-/// Whether this is the latest launch. After a change of leaders, two nodes can use the same number for different launches.
+/// Whether `launch` is the batch's latest launch. The attempt number alone is not enough: after a change of leaders,
+/// two nodes can use the same number for different launches.
 fn is_same_launch(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
     let known = batch.launch.as_ref();
     known.is_some_and(|known| {
@@ -253,15 +254,15 @@ fn is_same_launch(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
     })
 }
 
-/// Whether the launch is the one whose driver was admitted, and now has the driver's name in the cluster manager.
+/// Whether `launch` is the batch's latest launch, and adds the name that the cluster manager has given to the driver.
 fn is_late_submission(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
     let known = batch.launch.as_ref();
     let has_name = known.is_some_and(|known| !known.submission.is_empty());
     !has_name && !launch.submission.is_empty() && is_same_launch(batch, launch)
 }
 
-/// How the batch has ended. A program that has succeeded in spite of a cancel counts as succeeded. If its outcome is
-/// unknown, a cancel does not change that.
+/// How the batch has ended. A program that has succeeded counts as succeeded, even if it was cancelled. Likewise, an
+/// unknown outcome stays unknown.
 fn end_of(
     batch: &BatchRecord,
     error: Option<&StatementError>,

@@ -157,8 +157,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// The state that a client may have lost with its previous connection. It is recorded in the client's new session.
-    /// `None` if nothing was lost.
+    /// Returns the state that a client may have lost with its previous connection; `None` if nothing was lost. The loss
+    /// is recorded in the client's new session.
     ///
     /// A client that is identified only by its connection cannot say which session it had. When a node ends, all its
     /// clients connect again and get new sessions. If any of a user's cut-off sessions had state, each new session of

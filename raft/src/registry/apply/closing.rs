@@ -38,8 +38,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Cancels all statements of the session and closes the session. Without a Spark session, it is closed at once.
-    /// Otherwise it is closed when its owner has released the Spark session.
+    /// Cancels all statements of the session and closes the session. A session that has no Spark session is closed at
+    /// once. Any other session is closed when its owner has released the Spark session.
     pub(super) fn begin_closing(&mut self, id: &str, reason: &str) {
         let is_opened = self
             .session(id)
@@ -173,8 +173,8 @@ impl Step<'_> {
         self.session_changed(&id);
     }
 
-    /// Removes the session's clean-ups for a Spark session that is gone. From [`SHARING_LEVEL`] on, they stay, because
-    /// tasks can outlive their Spark session: the owner of the session first asks the Spark server.
+    /// Removes the session's clean-ups for a Spark session that is gone. From [`SHARING_LEVEL`] on, the clean-ups stay,
+    /// because tasks can outlive their Spark session. The session's owner must first ask the Spark server.
     pub(super) fn drop_cleanups(&mut self, id: &str, spark_session_id: &str) {
         if self.registry.feature_level() >= SHARING_LEVEL {
             return;
@@ -196,7 +196,7 @@ impl Step<'_> {
         }
     }
 
-    /// Removes all clean-ups of an endpoint whose Spark server is gone, and with it all tasks.
+    /// Removes all clean-ups of an endpoint whose Spark server is gone. The server's tasks have ended with the server.
     pub(super) fn drop_cleanups_at(&mut self, endpoint: &str) {
         if self.registry.feature_level() < SHARING_LEVEL {
             return;

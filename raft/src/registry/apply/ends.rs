@@ -124,8 +124,7 @@ impl Step<'_> {
         self.emit(event::Kind::StatementEnded(ended));
     }
 
-    /// Adds an event that the statement was accepted, if `is_new`, and an event that the statement has started, if it
-    /// runs.
+    /// Adds a "statement accepted" event if `is_new` is true. Adds a "statement started" event if the statement runs.
     pub(super) fn emit_start(&mut self, job: JobId, is_new: bool) {
         let Ok(statement) = self.statement(job) else {
             return;
@@ -270,7 +269,7 @@ pub(super) fn timeout_error(statement: &StatementRecord) -> StatementError {
     })
 }
 
-/// Whether the statement's state may change to `next`. Callers have already checked that it may, so `false` means a
+/// Whether the statement's state may change to `next`. Callers have already checked the transition, so `false` means a
 /// bug.
 pub(super) fn may_become(statement: &StatementRecord, next: StatementState) -> bool {
     let legal = statement.state().may_become(next);

@@ -1,4 +1,4 @@
-//! Uploaded files, and the copies of their contents and of the logs of batches.
+//! Records uploaded files, and which nodes have copies of file contents and batch logs.
 
 use libra_proto::registry::put_copies::Of;
 use libra_proto::registry::{
@@ -16,8 +16,8 @@ use crate::registry::state::Registry;
 const SHA256_BYTES: usize = 32;
 
 impl Registry {
-    /// Checks that there is room for a file. It replaces the user's earlier file with this name. While the file is still
-    /// being uploaded, its SHA-256 is empty.
+    /// Checks that there is room for a file. The file replaces the user's earlier file with the same name. While the
+    /// file is still being uploaded, its SHA-256 is empty.
     ///
     /// # Errors
     /// When the limit of all uploaded files is reached, or the user's share of it.
@@ -33,7 +33,8 @@ impl Registry {
         }
         let earlier = self.file(user, &file.name);
         let earlier = earlier.and_then(|record| record.file.as_ref());
-        // An unfinished batch can still need the earlier content. But an upload may turn out to have the same content.
+        // The earlier content counts as freed if nothing else needs it, such as an unfinished batch. It also counts as
+        // freed during the upload, because the new content may turn out to be the same.
         let frees = |earlier: &&StoredFile| {
             file.sha256.is_empty() || self.needs_of_content(&earlier.sha256) == 1
         };

@@ -60,7 +60,7 @@ impl Step<'_> {
         Ok(done(has_changed))
     }
 
-    /// Records the groups of the user who sends a statement. Views of this user need them later.
+    /// Records the groups of the user who sends a statement. The groups are needed later for this user's SQL views.
     pub(super) fn note_user(&mut self, command: &Submit) {
         let Some(access) = &command.access else {
             return;

@@ -90,7 +90,7 @@ impl Step<'_> {
 
 impl Registry {
     /// Whether this node must stop before it applies the command, because the command raises the feature level beyond
-    /// what this build knows. This can only happen to a node that is not registered: the level is only raised to one
+    /// what this build knows. Only an unregistered node can be affected, because the registry only moves to a level
     /// that all registered nodes know.
     pub fn is_beyond(&self, command: &Command) -> bool {
         let Some(Kind::RaiseFeatureLevel(raise)) = &command.kind else {
@@ -102,8 +102,8 @@ impl Registry {
         raise.level > self.known_level && passes
     }
 
-    /// Whether a build that is too old has begun the log. Then the first node registers with a level below
-    /// [`OLDEST_LEVEL`], and this build would apply the log differently.
+    /// Whether the log was begun by a build that is too old. In such a log, the first node registers with a level below
+    /// [`OLDEST_LEVEL`]. This build would apply such a log differently.
     ///
     /// The registry of build 28e2b26 begins at level 1. Its logs are safe all the same, because they raise the level
     /// to 9 before any command except the registration of nodes.

@@ -1,5 +1,5 @@
-//! Limits of the cluster, and how much of each one user can hold (`libra.limits.user-share`). The limits of a node are
-//! in `coordinator/service/src/shares.rs`.
+//! Checks the cluster's limits, and the share of each limit that one user can hold (`libra.limits.user-share`). A
+//! node's limits are in `coordinator/service/src/shares.rs`.
 
 use libra_proto::registry::{Rejection, RejectionCode, Submit};
 use libra_proto::types::{UserName, admin_reserve, user_share};
@@ -9,7 +9,7 @@ use crate::registry::error::over_limit;
 use crate::registry::records::SHARING_LEVEL;
 use crate::registry::state::Registry;
 
-/// What a command needs of a limit, and how much of this limit is in use.
+/// How much of a limit a command needs, and how much of the limit is in use.
 pub(super) struct Need<'a> {
     /// The refusal if the limit is reached.
     pub(super) code: RejectionCode,
@@ -23,8 +23,8 @@ pub(super) struct Need<'a> {
 }
 
 impl Registry {
-    /// Refuses what exceeds a limit, or its user's share of it. `own` returns how much the user holds. A user who holds
-    /// nothing can always take one amount, even if it is larger than the share.
+    /// Refuses a request that exceeds a limit, or the user's share of the limit. `own` returns how much the user holds.
+    /// If the user holds nothing yet, the request may exceed the share.
     pub(super) fn check_limit(
         &self,
         need: &Need<'_>,
@@ -35,7 +35,7 @@ impl Registry {
         let taken = need.taken.saturating_add(need.amount);
         let settings = self.records.settings.unwrap_or_default();
         let share = user_share(limit, settings.user_share.into());
-        // Nobody holds more than all users together, so `own` is only called if it matters.
+        // No user holds more than all users together. So `own` is only called if the total exceeds the share.
         if share < limit && taken > share && need.user != UserName::ANONYMOUS {
             let own = own();
             if own > 0 && own.saturating_add(need.amount) > share {
@@ -63,7 +63,7 @@ impl Step<'_> {
         self.registry.check_limit(need, may_use_reserve, own)
     }
 
-    /// Refuses a statement that must wait if there is no room in its pool's queue, or for its text.
+    /// Checks a statement that must wait. Refuses it if its pool's queue is full, or if there is no room for its text.
     pub(super) fn check_queue(&self, command: &Submit) -> Result<(), Rejection> {
         let settings = self.registry.records.settings.unwrap_or_default();
         let (pool, user) = (command.pool.as_str(), command.user.as_str());

@@ -252,8 +252,8 @@ impl Step<'_> {
         Err(over_limit(code, wanted, level.into()))
     }
 
-    /// Who requested the command, for records; `None` if a node acts on its own, or if older builds do not know this
-    /// field.
+    /// The requester of the command, as it is stored in records. `None` if a node acts on its own, or if older builds
+    /// do not know this field.
     fn requester(&self) -> Option<Box<Requester>> {
         let is_known = self.registry.feature_level() >= SHARING_LEVEL;
         (is_known && !self.command.user.is_empty()).then(|| Box::new(requester(self.command)))

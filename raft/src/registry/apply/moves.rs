@@ -45,7 +45,7 @@ impl Step<'_> {
     }
 
     /// Moves one session on request. If the command names no target node, the session goes to the node with the fewest
-    /// sessions, if that improves the balance.
+    /// sessions, but only if the move improves the balance.
     pub(super) fn move_session(&mut self, command: &MoveSession) -> Outcome {
         let id = command.session_id.as_str();
         let session = self.session_at(id, command.epoch)?;
@@ -74,9 +74,9 @@ impl Step<'_> {
         self.session(id).cloned().map(applied::Result::Session)
     }
 
-    /// Returns the node with the fewest sessions, not counting the session that moves away from `owner`. If `owner`
-    /// has equally few, it keeps the session. `barred` says whether a node must be avoided. Such a node is only chosen
-    /// if all nodes are barred.
+    /// Returns the node with the fewest sessions. The moving session is not counted for `owner`. In a tie, `owner`
+    /// keeps the session. `barred` says whether a node must be avoided. A barred node is only chosen if all nodes are
+    /// barred.
     fn least_loaded_without(&self, owner: u64, barred: impl Fn(u64) -> bool) -> Option<u64> {
         let mut load = self.registry.load();
         let Some(own) = load.get_mut(&owner) else {

@@ -120,8 +120,8 @@ impl Step<'_> {
         }
     }
 
-    /// Returns the node if its process still has this boot id, else refuses the command: it concerns an earlier
-    /// process of the node.
+    /// Returns the node if its process still has this boot id. Otherwise, refuses the command, because the command is
+    /// about an earlier process of the node.
     fn node_at(&self, id: u64, boot_id: &str) -> Result<NodeRecord, Rejection> {
         let node = self.node(id)?;
         if node.boot_id == boot_id {

@@ -60,7 +60,7 @@ impl Step<'_> {
         true
     }
 
-    /// Keeps the state of a session. If it is too large, keeps only that fact.
+    /// Stores the state of a session. If the state is too large, drops its objects and marks it as `too_large`.
     fn put_session_state(&mut self, mut state: SessionStateRecord) {
         self.registry.remove_session_state(&state.session_id);
         let bytes = state.encoded_len() as u64;
@@ -72,8 +72,9 @@ impl Step<'_> {
         self.registry.put_session_state(state);
     }
 
-    /// Records that a session was opened without a part of its state. Without that part, a statement could use another
-    /// table than its user means. So waiting statements fail, and so does the next statement of each other user.
+    /// Records that a session was opened without a part of its state. Without that part, a statement could use the
+    /// wrong table. So waiting statements fail. Users who have no waiting statement get the error with their next
+    /// statement.
     pub(super) fn lose_part_of_state(&mut self, id: &str, reason: &str) {
         if let Some(state) = self.registry.records.session_states.get(id) {
             let mut rest = SessionStateRecord::clone(state);
@@ -135,8 +136,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Lets the session's statements continue on the endpoint `to`. Those that may have changed data end, because nobody
-    /// knows whether they did.
+    /// Lets the session's statements continue on the endpoint `to`. A statement that may have changed data ends
+    /// instead, because its outcome is unknown.
     pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
         for job in self.active_jobs(&command.session_id) {
             let Ok(statement) = self.statement(job) else {
@@ -151,7 +152,7 @@ impl Step<'_> {
                     command.reason
                 ))));
                 if moves {
-                    // The server may still run it, although it does not answer.
+                    // The old server does not answer, but may still run the statement.
                     self.keep_slot(job);
                 }
                 continue;
@@ -167,8 +168,8 @@ impl Step<'_> {
         }
     }
 
-    /// Continues the client sessions that ran in the application of the session `host`. Its next application takes them
-    /// over. Those whose state is not kept fail.
+    /// Continues the client sessions that ran in the application of the session `host`. The host's next application
+    /// takes them over. A client session fails if its state is not kept.
     pub(super) fn continue_guests(&mut self, host: &str, reason: &str) {
         for (session_id, epoch) in self.guests(host) {
             let Ok(session) = self.session(&session_id) else {
@@ -194,7 +195,7 @@ impl Step<'_> {
     }
 }
 
-/// Whether a statement that has lost its Spark server can run again: it changes nothing, and has not done so before.
+/// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
 fn may_run_again(statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
     let only_reads = statement.only_reads || forwarded.is_some_and(|it| it.only_reads);

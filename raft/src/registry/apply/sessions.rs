@@ -148,8 +148,8 @@ impl Step<'_> {
         self.check_limit(&need, || self.registry.client_sessions(Some(user)))
     }
 
-    /// The abandoned client session that can make room for a new one. If the user's share is reached, only a session of
-    /// this user can.
+    /// The abandoned client session that can be closed to make room for a new session. If the user's share is reached,
+    /// only this user's sessions are considered.
     fn replaceable_client(&self, command: &CreateSession, refusal: &Rejection) -> Option<String> {
         let user = (refusal.share != 0).then_some(command.user.as_str());
         self.registry.abandoned_client(user, self.now)
@@ -429,8 +429,8 @@ impl Step<'_> {
             .unwrap_or_default()
     }
 
-    /// Changes the session's state. Callers have already checked that the table of transitions allows this. If it does
-    /// not, nothing changes.
+    /// Changes the session's state. Callers have already checked that the table of transitions allows the change. A
+    /// forbidden transition changes nothing.
     pub(super) fn set_session_state(
         &mut self,
         id: &str,
@@ -523,7 +523,8 @@ fn is_same(known: &Incarnation, reported: &Incarnation) -> bool {
         }
 }
 
-/// Whether `reported` differs from `known` only in the URL of Spark's web UI, because the UI did not answer before.
+/// Whether `reported` differs from `known` only in the URL of Spark's web UI. Such a difference arises if the UI did
+/// not answer at first.
 fn has_found_ui(known: &Incarnation, reported: &Incarnation) -> bool {
     let before = Incarnation {
         silent_ui: known.silent_ui.clone(),
@@ -533,7 +534,7 @@ fn has_found_ui(known: &Incarnation, reported: &Incarnation) -> bool {
     !known.silent_ui.is_empty() && *known == before
 }
 
-/// Replaces the session's Spark session by a new one on this endpoint, which the owner still has to open.
+/// Gives the session a new Spark session on this endpoint. The owner still has to open the new Spark session.
 pub(super) fn replace_spark_session(
     session: &mut SessionRecord,
     spark_session_id: &str,

@@ -18,8 +18,8 @@ use crate::registry::records::{SHARING_LEVEL, Submission, forwarded_key, is_open
 const MAX_TRACEPARENT_BYTES: usize = 55;
 const MAX_TRACESTATE_BYTES: usize = 512;
 
-/// Records in the session what is needed for later statements: the pool that the client uses, and the users and the
-/// state of the Spark session.
+/// Updates the session's record for later statements. Records the client's pool, who has used the Spark session, and
+/// whether the Spark session may have state.
 fn record_use(session: &mut SessionRecord, command: &Submit, state: StatementState) {
     // Thanks to this record, the client can continue in the pool `default` if its pool is removed.
     if let Some(client) = &mut session.client
@@ -33,13 +33,13 @@ fn record_use(session: &mut SessionRecord, command: &Submit, state: StatementSta
     }
 }
 
-/// Whether Spark itself tells the client about a lost session. That holds for clients that send their own operations,
-/// unless Libra continues their session elsewhere.
+/// Whether Spark itself tells the client about a lost session. Spark tells clients that send their own operations,
+/// unless Libra continues their session in another Spark session.
 fn learns_from_spark(session: &SessionRecord, command: &Submit) -> bool {
     command.forwarded.is_some() && !session.keeps_state
 }
 
-/// Whether the session's last loss was one of a part of its state.
+/// Whether the session lost only a part of its state in its last reset.
 fn is_partial(session: &SessionRecord) -> bool {
     session.resets.last().is_some_and(|reset| reset.kept_state)
 }
@@ -102,8 +102,8 @@ impl Step<'_> {
         self.accept(command, state)
     }
 
-    /// Returns the command with the pool `default`, if the client's pool was removed while the client used it. `None`
-    /// if the pool in the command exists.
+    /// If the client's pool was removed while the client used it, returns a copy of the command that names the pool
+    /// `default`. `None` if the command's pool exists.
     fn without_removed_pool(&self, command: &Submit) -> Result<Option<Submit>, Rejection> {
         let Err(unknown) = self.known_pool(&command.pool) else {
             return Ok(None);
@@ -273,8 +273,8 @@ impl Step<'_> {
         }))
     }
 
-    /// What the sender may do, for the node that sends the statement to Spark. Clients send their operations
-    /// themselves.
+    /// The user's rights, to be stored for the node that sends the statement to Spark. `None` for a forwarded
+    /// operation, because the client sends such an operation itself.
     fn access_to_keep(&self, command: &Submit) -> Option<Box<StatementAccess>> {
         let is_kept = command.forwarded.is_none() && self.registry.feature_level() >= SHARING_LEVEL;
         command.access.clone().filter(|_| is_kept)

@@ -10,8 +10,8 @@ use crate::registry::records::SHARING_LEVEL;
 
 /// How long an expired or revoked token is kept, in milliseconds: 90 days.
 const TOKEN_RETENTION_MS: u64 = 90 * 24 * 3_600_000;
-/// How long an expired or revoked token of a login is kept, in milliseconds. Only one day, because there are many such
-/// tokens.
+/// How long an expired or revoked login token is kept, in milliseconds. The time is only one day, because there are
+/// many login tokens.
 const LOGIN_TOKEN_RETENTION_MS: u64 = 24 * 3_600_000;
 
 impl Step<'_> {
@@ -26,8 +26,8 @@ impl Step<'_> {
         if is_known || (command.first_admin && tokens.values().any(is_admin)) {
             return Ok(done(false));
         }
-        // Tokens of administrators are kept for ever. As long as the registry has one, Libra does not issue the first
-        // administrator's token again.
+        // Administrators' tokens are kept for ever. As long as the registry has such a token, Libra does not issue the
+        // first administrator's token again.
         tokens.retain(|_, token| {
             let kept = if token.is_login {
                 LOGIN_TOKEN_RETENTION_MS

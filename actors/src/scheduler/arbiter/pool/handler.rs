@@ -46,7 +46,7 @@ fn apply_changes(jobs: &[JobId], sessions: &[SessionId], state: &mut State) {
 fn answer(request: &CandidateRequest, state: &mut State) {
     let mut candidates = state.queue.head(request.order, request.max);
     if candidates.len() < request.max as usize {
-        // The registry has more statements that may start than this queue, so an update is late or was lost.
+        // The registry has more startable statements than this queue has. So an update is late or was lost.
         state.reread();
         candidates = state.queue.head(request.order, request.max);
     }

@@ -4,7 +4,7 @@ use libra_proto::admin::{ClusterStatusResponse, DiagnoseResponse, Node};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Facts {
-    /// State of the cluster, from the leader if there is one, else from the contacted node.
+    /// The cluster's state as the leader reports it. If there is no leader, the contacted node reports it.
     pub(super) cluster: ClusterStatusResponse,
     /// All members and registered nodes, sorted by id.
     pub(super) nodes: Vec<NodeFacts>,
@@ -52,8 +52,8 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// Calculates the offset from one call: `sent_ms` and `received_ms` on this machine's clock, `node_ms` on the
-    /// node's clock.
+    /// Calculates the offset from one call. `sent_ms` and `received_ms` come from this machine's clock. `node_ms` comes
+    /// from the node's clock.
     pub(super) fn of_call(sent_ms: u64, received_ms: u64, node_ms: u64) -> Self {
         let half = (received_ms.saturating_sub(sent_ms)).div_ceil(2);
         let middle = sent_ms.saturating_add(half);

@@ -24,7 +24,7 @@ use reads::{ExchangeBody, Exchanges, TimedReads};
 use stall::TimedWrites;
 
 // Beyond this limit, hyper closes the connection without an explanation. The ports have a lower limit (`header_bytes`),
-// with an error message.
+// and return an error message when a request exceeds that lower limit.
 const HYPER_MAX_HEADER_BYTES: usize = 256 << 10;
 const MAX_HEADERS: usize = 256;
 

@@ -139,7 +139,7 @@ impl Files {
     }
 }
 
-/// Whether a PEM key needs a password: newer files have a label for this, older ones a header.
+/// Whether a PEM key needs a password. Newer files mark an encrypted key with a label, older files with a header.
 fn is_encrypted(text: &[u8]) -> bool {
     let text = String::from_utf8_lossy(text);
     [
@@ -217,7 +217,7 @@ pub(super) struct Certificates {
     pub(super) client: Arc<ClientConfig>,
     /// Why other nodes refuse this node's certificate when they call this node. `None` if they accept the certificate.
     refused_because: Option<String>,
-    /// When the first of the node's own certificates expires, in ms since the Unix epoch.
+    /// The earliest expiry time among the node's own certificates, in ms since the Unix epoch.
     expires_at_ms: u64,
 }
 

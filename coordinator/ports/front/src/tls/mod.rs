@@ -69,8 +69,8 @@ pub fn to_nodes(tls: Option<Tls>) -> Dial {
 }
 
 impl Tls {
-    /// Reads the files of `libra.tls`, and reloads them when they change, until all clones of the result are dropped.
-    /// `None` if the node has no certificate.
+    /// Reads the files of `libra.tls`, and reloads them when they change. Reloading stops when all clones of the result
+    /// are dropped. `None` if the node has no certificate.
     ///
     /// # Errors
     /// When a file cannot be read, or a certificate does not match its key.

@@ -1,8 +1,8 @@
 //! *Newcomers*: connections whose user is not known yet.
 //!
-//! A connection counts for its user as soon as one of its requests was authenticated. Until then, no share limits it. So
-//! newcomers have a limit of their own: if there are too many, the one that has been silent for the longest time is
-//! closed. A client that sends its request at once always gets through.
+//! A connection counts against its user's share once one of its requests has been authenticated. Until then, no share
+//! limits the connection. So newcomers have their own limit. If there are too many, the node closes the newcomer that
+//! has been silent for the longest time. A client that sends its request at once always gets through.
 //!
 //! **Invariant:** no connection is refused because others are silent.
 
@@ -35,7 +35,7 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Queue {
     last: u64,
-    /// For each newcomer, in order of their last requests, the token that closes the connection.
+    /// The token that closes each newcomer's connection. The newcomers are ordered by their last request.
     waiting: BTreeMap<u64, CancellationToken>,
 }
 
@@ -54,12 +54,12 @@ enum State {
     New(u64),
     /// Counts for a user.
     Counted { _held: Held },
-    /// The connection of another node, which counts for nobody.
+    /// A connection from another node. It counts against no user's share.
     Node,
 }
 
 impl Newcomers {
-    /// The newcomers of a node with this configuration. There can be a quarter as many as connections with a user.
+    /// Creates the newcomers of a node. Their limit is a quarter of the limit for connections with a known user.
     pub fn new(config: &Config) -> Self {
         let max = (config.limits.connections / 4).max(1);
         Self::at_most(usize::try_from(max).unwrap_or(usize::MAX))
@@ -72,7 +72,7 @@ impl Newcomers {
         }))
     }
 
-    /// Adds a connection. Closes the one that has been silent for the longest time if there are too many.
+    /// Adds a connection. If there are too many newcomers, closes the newcomer that has been silent the longest.
     pub(super) fn add(&self) -> Arc<Place> {
         let closing = CancellationToken::new();
         let number = self.enqueue(closing.clone());
@@ -112,7 +112,7 @@ impl Default for Newcomers {
 
 impl Place {
     /// Completes when the connection must be closed: its first request did not arrive in time, or there were too many
-    /// newcomers. Keeps the place until it is dropped.
+    /// newcomers. The returned future keeps the place until the future is dropped.
     pub(super) fn until_closed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         async move {
             tokio::select! {
@@ -171,8 +171,8 @@ impl PlaceRef {
         }
     }
 
-    /// Counts the connection for the user in whose name `hold` takes a part of the limit, unless it already counts for
-    /// a user.
+    /// Counts the connection against a user's share, unless the connection is already counted. `hold` takes one
+    /// connection from that user's share.
     pub(super) fn count(
         &self,
         hold: impl FnOnce() -> Result<Held, ServiceError>,
@@ -185,7 +185,7 @@ impl PlaceRef {
 
     pub(super) fn count_as_node(&self) {
         if let Some(place) = self.0.upgrade() {
-            // This cannot fail, because nothing is taken of a limit.
+            // This call cannot fail, because a node's connection counts against no limit.
             let _ = place.settle(|| Ok(State::Node));
         }
     }

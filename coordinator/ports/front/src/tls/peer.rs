@@ -73,8 +73,8 @@ impl Peer {
         self.place.note_request();
     }
 
-    /// Counts the connection for the sender of its first authenticated request. `hold` takes a part of the limit for
-    /// connections.
+    /// Counts the connection for the sender of its first authenticated request. `hold` takes one connection from the
+    /// sender's share of the connection limit.
     pub(crate) fn count_connection(
         &self,
         hold: impl FnOnce() -> Result<Held, ServiceError>,
@@ -82,7 +82,7 @@ impl Peer {
         self.place.count(hold)
     }
 
-    /// Marks the connection as one of another node. Such connections have no limit.
+    /// Marks the connection as coming from another node. Such connections have no limit.
     pub fn note_node(&self) {
         self.place.count_as_node();
     }

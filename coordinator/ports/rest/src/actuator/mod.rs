@@ -41,7 +41,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(prometheus_text))
 }
 
-/// Checks `Accept` and the query parameters. For all actuator routes that return JSON.
+/// Checks `Accept` and the query parameters. All actuator routes that return JSON use this check.
 pub(crate) fn check(headers: &HeaderMap, uri: &Uri, known: &[&str]) -> Result<(), Problem> {
     negotiate(headers, &[JSON, ACTUATOR_JSON])?;
     let mut query = Query::of(uri, &[known, &["stale"]].concat());

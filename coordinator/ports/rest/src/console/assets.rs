@@ -51,8 +51,8 @@ impl Asset {
     }
 }
 
-/// Sends a file. During an upgrade, a page of another version may request a file with another hash. The page then gets
-/// the file of this version, but must not cache it.
+/// Sends a file. During an upgrade, a page from another version of Libra may request a file with another hash. The
+/// browser then gets this version's file, but must not cache it.
 pub(super) async fn get(Path(file): Path<String>) -> Result<Response, Problem> {
     let assets = [&*STYLE, &*SCRIPT, &*ICON];
     let matches = |asset: &&Asset| {

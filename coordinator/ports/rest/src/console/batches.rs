@@ -16,7 +16,7 @@ use crate::problem::Problem;
 
 /// Maximum number of batches on one page.
 const PAGE_SIZE: usize = 100;
-/// How much of the end of a log the page shows, in bytes.
+/// The page shows at most this many bytes from the end of a log.
 const SHOWN_LOG_BYTES: u64 = 64 << 10;
 
 pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
@@ -142,7 +142,7 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
     Ok(visit.page(&batch.batch_id, "/batches", &content))
 }
 
-/// The end of a log, which begins at the byte `from`.
+/// Shows the last part of a log. `from` is the position in the log of the part's first byte.
 fn output(id: BatchId, from: u64, end: &[u8]) -> Markup {
     let text = String::from_utf8_lossy(end);
     // The first line is not complete.

@@ -20,7 +20,7 @@ use crate::Api;
 use crate::problem::Problem;
 use crate::routes::Head;
 
-/// Number of the user's last statements on the page.
+/// Number of the user's most recent statements that the page shows.
 const HISTORY_LENGTH: usize = 20;
 const MAX_SESSIONS: usize = 100;
 
@@ -171,8 +171,8 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
     })
 }
 
-/// The tables of a session, or the columns of a table, for completion. With `in`, a list of names as JSON: what is in this
-/// catalog, schema or table.
+/// Returns names for completion: the tables of a session, or the columns of a table. The parameter `in` names a
+/// catalog, schema or table as a JSON list. If `in` is given, returns the names inside that object.
 pub(super) async fn names(
     State(api): State<Api>,
     head: Head,

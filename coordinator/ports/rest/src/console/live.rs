@@ -1,4 +1,4 @@
-//! Requests of open pages: a stream of change events, and a check whether a node is ready.
+//! Handles requests from open pages: a stream of change events, and a check whether a node is ready.
 
 use std::convert::Infallible;
 use std::time::Duration;

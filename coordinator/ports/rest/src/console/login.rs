@@ -58,8 +58,8 @@ struct NextPage(String);
 impl FromStr for NextPage {
     type Err = ();
 
-    /// Refuses addresses of other servers. For browsers, such addresses can also begin with `//` or `/\`, and contain
-    /// tabs and line breaks, which browsers ignore.
+    /// Refuses addresses of other servers. Browsers also treat paths that begin with `//` or `/\` as such addresses.
+    /// They ignore tabs and line breaks, so these characters can hide such a beginning.
     fn from_str(path: &str) -> Result<Self, ()> {
         let fits = |byte: u8| byte.is_ascii_graphic() && byte != b'\\';
         let is_path = path.starts_with('/') && !path.starts_with("//") && path.bytes().all(fits);
@@ -83,8 +83,8 @@ impl NextPage {
         Ok(next.unwrap_or_default())
     }
 
-    /// Returns the path of the login route `login`, with this page as a parameter. After the login, the route
-    /// redirects to this page.
+    /// Returns the path of the route `login`, with `self` as a query parameter. After the login, the route redirects to
+    /// the page `self`.
     fn after(&self, login: &str) -> String {
         let next = utf8_percent_encode(&self.0, NON_ALPHANUMERIC);
         format!("{login}?next={next}")

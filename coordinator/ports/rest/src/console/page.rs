@@ -26,7 +26,7 @@ const PAGES: [(&str, &str, Option<Role>); 9] = [
     ("/tokens", "Tokens", Some(Role::Admin)),
 ];
 
-/// The name of a cluster without a configured name. Pages do not show it.
+/// The default name of a cluster. Pages do not show this name.
 const DEFAULT_CLUSTER_NAME: &str = "libra";
 
 /// A browser's request for a page, from an authenticated caller.

@@ -15,7 +15,7 @@ use maud::{Markup, html};
 /// Lists show at most this many characters of a statement or an error.
 const MAX_EXCERPT_CHARS: usize = 200;
 
-/// Shown with an ended statement while it keeps its slot.
+/// The note that is shown for a statement that has ended but still keeps its slot.
 pub(super) const SPARK_BUSY: &str =
     "Spark still computes it. Until that ends, its slot stays taken.";
 
@@ -159,7 +159,8 @@ fn row(statement: &StatementSnapshot) -> Markup {
     }
 }
 
-/// A horizontal bar. Each part has a CSS class and a width in percent, each mark a CSS class and a position in percent.
+/// A horizontal bar. Each part has a CSS class and a width. Each mark has a CSS class and a position. Widths and
+/// positions are in percent.
 pub(super) fn bar(label: &str, parts: &[(&str, f64)], marks: &[(&str, f64)]) -> Markup {
     let mut left = 0.0;
     let placed = parts.iter().map(|(class, width)| {

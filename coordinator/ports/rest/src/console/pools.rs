@@ -95,7 +95,7 @@ pub(super) fn table(pools: &[PoolSnapshot], slots: u64) -> Markup {
     }
 }
 
-/// The limits of each statement, and the members, as far as they are set.
+/// Describes a pool's limits per statement, and its users and groups. Leaves out values that are not set.
 fn facts(pool: &PoolRecord) -> Vec<String> {
     let none = Members::default();
     let open_to = pool.open_to.as_ref().unwrap_or(&none);
@@ -120,7 +120,7 @@ fn path(pool: &str) -> String {
     format!("/pools/{name}")
 }
 
-/// The number fields of a pool: name, label, minimum, default for an empty field, help text.
+/// A pool's numeric form fields. Each has a name, a label, a minimum, a default for an empty field, and a help text.
 const NUMBERS: [(&str, &str, &str, &str, &str); 5] = [
     (
         "weight",
@@ -159,7 +159,7 @@ const NUMBERS: [(&str, &str, &str, &str, &str); 5] = [
     ),
 ];
 
-/// The lists of names of a pool: name, label, default for an empty field.
+/// A pool's form fields that hold lists of names. Each has a name, a label, and a default for an empty field.
 const LISTS: [(&str, &str, &str); 4] = [
     ("users", "Users who may use it", "everybody"),
     ("groups", "Groups that may use it", "everybody"),

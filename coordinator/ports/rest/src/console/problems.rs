@@ -10,7 +10,7 @@ use crate::browser::PAGE_USER;
 use crate::layers::problems::KeepBody;
 use crate::problem::Problem;
 
-/// Errors below these paths stay JSON, even for browsers.
+/// For paths with these prefixes, errors stay JSON, even for browsers.
 const API_PREFIXES: [&str; 4] = ["/api/", "/api-docs", "/actuator", "/swagger-ui"];
 
 /// Replaces error responses by HTML pages, if the client accepts HTML.

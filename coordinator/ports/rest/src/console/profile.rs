@@ -1,4 +1,4 @@
-//! `/statements/{jobId}/profile`: why a statement is slow. The page of a statement has it as a section.
+//! `/statements/{jobId}/profile`: why a statement is slow. The statement's page also shows the profile as a section.
 
 use axum::response::Response;
 use libra_api::{PlanStep, Profile, SparkStage, StageTask, readable_bytes, readable_count};
@@ -27,7 +27,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     Ok(visit.page(&path.job.to_string(), "/statements", &content))
 }
 
-/// The section in the page of a statement. If this node has no profile yet, the user can ask Spark for it.
+/// The profile section of a statement's page. If this node has no profile yet, the user can request it from Spark.
 pub(super) fn section(job: JobId, profile: Option<&Profile>) -> Markup {
     let address = address(job);
     html! {
@@ -71,7 +71,7 @@ fn explanation(job: JobId, profile: &Profile) -> Markup {
     }
 }
 
-/// A row for each operator of a step. The numbers of the whole step stand in the first one.
+/// Renders a table row for each operator of a step. The first row also shows the numbers of the whole step.
 fn rows(step: &PlanStep, profile: &Profile, is_slowest: bool) -> Markup {
     let stages = profile.stages.iter();
     let stages = stages.filter(|stage| step.stage_ids.contains(&stage.stage_id));
@@ -122,7 +122,7 @@ fn tasks(stage: Option<&SparkStage>, height: usize) -> Markup {
     }
 }
 
-/// The text with the names in it, which are in backticks, as code.
+/// Renders a text, and formats the names in backticks as code.
 fn with_names(text: &str) -> Markup {
     html! {
         @for (index, part) in text.split('`').enumerate() {

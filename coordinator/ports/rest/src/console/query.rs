@@ -22,7 +22,7 @@ pub(super) fn with_parameters(uri: &Uri, changes: &[(&str, &str)]) -> String {
     format!("?{}", query.finish())
 }
 
-/// The path of the list of statements that meet one condition.
+/// Returns the path of the page that lists the statements that meet the given condition.
 pub(super) fn statements_with(condition: &str, value: &str) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
     format!(

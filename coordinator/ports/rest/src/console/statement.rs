@@ -97,7 +97,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     Ok(visit.page(&statement.job().to_string(), "/statements", &content))
 }
 
-/// The tables that the statement has used. Each links to all statements that have used it.
+/// Lists the tables that the statement has used. Each name links to all statements that have used that table.
 fn tables(record: &StatementRecord) -> Markup {
     let links = |names: &[String]| {
         html! { @for name in names { a href=(statements_with("table", name)) { code { (name) } } " " } }
@@ -394,7 +394,7 @@ pub(super) async fn xlsx(
         return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
     }
     let folder = api.service().options().config.node.data_dir.clone();
-    // The file is written when the download has its place among the caller's streams.
+    // The file is written only after the download has been admitted as one of the caller's streams.
     let file = async move { reader.workbook(folder).await };
     let bytes = stream::once(file)
         .map_err(move |error| unreadable(job, error))

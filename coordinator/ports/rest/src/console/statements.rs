@@ -220,7 +220,7 @@ fn periods(now_ms: u64) -> [(&'static str, &'static str, u64, u64); 4] {
     ]
 }
 
-/// Formats a time for a URL, in whole seconds. 0 = no time, returns `""`.
+/// Formats a time for a URL, in whole seconds. Returns `""` for 0, which means no time.
 fn moment(ms: u64) -> String {
     match ms {
         0 => String::new(),

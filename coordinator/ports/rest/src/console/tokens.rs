@@ -16,7 +16,7 @@ use super::parts::{head, state, time};
 use crate::problem::Problem;
 
 const DAY_SECONDS: u64 = 86_400;
-/// The lifetimes in the form: text and days. 0 = the token never expires.
+/// The lifetimes that the form offers, each as a label and a number of days. 0 = the token never expires.
 const LIFETIMES: [(&str, u64); 5] = [
     ("in 7 days", 7),
     ("in 30 days", 30),

@@ -65,7 +65,7 @@ pub(super) async fn csv(
     in_format(&api, &head, CSV).await
 }
 
-/// The sums in a table. `by` is the name of the condition that finds the statements of a row.
+/// Shows the sums as a table. `by` names the search condition that finds the statements of a row.
 fn table(by: &str, sums: &[NamedUsage]) -> Markup {
     let total_ms: u64 = sums.iter().map(|sum| sum.usage.core_ms).sum();
     html! {
@@ -128,7 +128,7 @@ fn periods(today: NaiveDate) -> [(&'static str, String, String); 4] {
     ]
 }
 
-/// The day of a time, for a date field. `None` for the limits of a period without limits.
+/// Formats a time as a day, for a date field. Returns `None` if the time marks an open start or end of a period.
 fn day(ms: u64) -> Option<String> {
     let ms = i64::try_from(ms).ok().filter(|ms| *ms != 0)?;
     let time = DateTime::<Utc>::from_timestamp_millis(ms)?;

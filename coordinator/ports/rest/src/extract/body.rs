@@ -21,7 +21,7 @@ pub struct JsonBody<T> {
     pub(crate) parsed: Value,
 }
 
-/// The body of a request that needs none: empty or `{}`.
+/// The body of a request that needs no body. It must be empty or `{}`.
 #[derive(Debug)]
 pub(crate) struct NoBody;
 
@@ -72,8 +72,8 @@ impl FromRequest<Api> for NoBody {
 /// JSON needs up to this many bytes for one byte of text, as in `\u001f`.
 const ESCAPED_BYTES: usize = 6;
 
-/// Initial memory for a body. Grows with the part that has arrived, because many clients could announce long bodies and
-/// send nothing.
+/// Initial size of the buffer for a body. The buffer grows only as data arrives, because many clients could announce
+/// long bodies and send nothing.
 const INITIAL_CAPACITY: usize = 16 << 10;
 
 /// Reads a body up to the limit `body-bytes`. Each JSON escape counts as one byte, so that the limit does not depend on
@@ -146,8 +146,8 @@ impl Unescaped {
     }
 }
 
-/// Whether a body without a Content-Type can be treated as JSON (RFC 9110, 8.3). Not for requests from browsers: any
-/// web page can send such a body to any server, while `application/json` needs the server's permission (CORS).
+/// Whether a body without a Content-Type can be treated as JSON (RFC 9110, 8.3). Always false for browsers: any web
+/// page can send such a body to any server, while `application/json` needs the server's permission (CORS).
 fn is_untyped_json(headers: &HeaderMap, bytes: &[u8]) -> bool {
     !headers.contains_key(header::CONTENT_TYPE)
         && !headers.contains_key(header::ORIGIN)

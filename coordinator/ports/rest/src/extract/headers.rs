@@ -38,7 +38,7 @@ fn single<'a>(
         .map_err(|_| wrong(String::from_utf8_lossy(first.as_bytes()).into_owned()))
 }
 
-/// Parses a header, which may be missing. `shown` is its name in errors.
+/// Parses a header, which may be missing. `shown` is the header's name in error messages.
 fn parsed<T>(
     headers: &HeaderMap,
     (name, shown): (&str, &str),
@@ -67,7 +67,7 @@ pub(crate) fn client_session(headers: &HeaderMap) -> Result<Option<Uuid>, Proble
     parsed(headers, name, allowed, |it| it.parse().ok())
 }
 
-/// The client type of a statement, by `User-Agent`.
+/// Determines from `User-Agent` which type of client has sent a statement.
 pub fn source(headers: &HeaderMap) -> StatementSource {
     let agent = headers.get(header::USER_AGENT);
     let product = agent.and_then(|agent| agent.to_str().ok()?.split('/').next());

@@ -20,7 +20,7 @@ use libra_service::{Credentials, ErrorCode, ServiceError, bearer_token};
 use crate::problem::Problem;
 use crate::{Api, browser};
 
-/// Longer response bodies are interrupted when the client's credential becomes invalid.
+/// A response body longer than this limit is interrupted when the client's credential becomes invalid.
 const MAX_SHORT_BODY_BYTES: u64 = 64 << 10;
 
 /// The credentials in a request.
@@ -31,7 +31,7 @@ pub(crate) struct RequestCredentials {
     /// The header `Authorization`. If the request has none, the token in the cookie takes its place.
     authorization: Option<HeaderValue>,
     pub peer: Peer,
-    /// Set if the page of another web site may have sent the request. Then cookie and certificate are not accepted.
+    /// Set if a page of another web site may have sent the request. Cookie and certificate are then not accepted.
     foreign_page: Option<Problem>,
 }
 
@@ -141,7 +141,7 @@ enum Work {
 }
 
 impl Work {
-    /// Whether it was submitted with the credential of the request.
+    /// Whether this statement or batch was submitted with the request's credential.
     fn is_of(self, access: &Access) -> bool {
         match self {
             Self::Statement(job) => access.has_submitted(job),
@@ -150,7 +150,7 @@ impl Work {
     }
 }
 
-/// The statement or batch in the path. The outer `None` means that the route has none, the inner that the id is invalid.
+/// The statement or batch that the path names. `None` = the route has no such id. `Some(None)` = the id is invalid.
 fn work_of(request: &Request) -> Option<Option<Work>> {
     let route = request.extensions().get::<MatchedPath>()?.as_str();
     let is_id = |part: &str| part == "{jobId}" || part == "{batchId}";
@@ -161,15 +161,15 @@ fn work_of(request: &Request) -> Option<Option<Work>> {
     Some(statement.or_else(|| name.parse().ok().map(Work::Batch)))
 }
 
-/// Handles the request while the credential is valid. A request that was valid when it arrived may finish after the
-/// credential has expired: it may have submitted a statement, and the client needs the id in the response.
+/// Handles the request, and aborts it if its credential is revoked. A request is allowed to finish if its credential only
+/// expires meanwhile, because the client needs the id of a statement that the request has submitted.
 async fn run_while_valid(
     access: &Access,
     work: Option<Work>,
     response: impl Future<Output = Response>,
 ) -> Response {
-    // Requests about a statement or batch that was submitted with this credential may continue after the credential has
-    // expired. If the credential had expired before the request arrived, the service finds only those.
+    // Requests about work that was submitted with this credential may continue after the credential has expired. If the
+    // credential had expired before the request arrived, the service finds only such work.
     let has_grace = access.has_expired() || work.is_none_or(|work| work.is_of(access));
     let response = match access.run_while_valid(has_grace, response).await {
         // Revoking a token cancels its statements. The client must get this reason, not just a cancelled statement.

@@ -1,11 +1,11 @@
 //! Selects the responses to compress: JSON, CSV and web pages. Event streams are not compressed, because they must be
-//! sent without delay, nor is Arrow, which has its own compression.
+//! sent without delay. Arrow is not compressed here, because it has its own compression.
 
 use http::{Extensions, HeaderMap, StatusCode, Version, header};
 
 const MIN_BYTES: u64 = 256;
 
-/// Whether to compress a response, if the client accepts that.
+/// Whether a response is worth compressing, provided that the client accepts compression.
 pub(crate) fn is_worth_it(
     _status: StatusCode,
     _version: Version,

@@ -48,7 +48,7 @@ fn too_long(code: ErrorCode, what: &str, bytes: usize, limit: usize) -> Response
         .into_response()
 }
 
-/// Limits the number of concurrent requests, of all users and of each user.
+/// Limits the number of concurrent requests, both in total and per user.
 pub(crate) async fn concurrency<F: Future<Output = Response>>(
     api: &Api,
     request: Request,

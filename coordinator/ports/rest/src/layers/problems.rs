@@ -1,5 +1,5 @@
-//! Writes the body of every [`Problem`]. Creates a problem for error responses that have none, for example those of
-//! axum. Responds to OPTIONS requests, for which the routes have no handlers.
+//! Writes the body of every [`Problem`]. Creates a problem for error responses that have none, such as axum's own
+//! errors. Responds to OPTIONS requests, for which the routes have no handlers.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -9,7 +9,7 @@ use http::{HeaderValue, Method, StatusCode, header};
 use super::observe::RequestId;
 use crate::problem::{PROBLEM_JSON, Problem};
 
-/// Marks a response with an error status whose body must be kept. For example, health checks have their own body.
+/// Marks an error response whose body must not be replaced. For example, health checks have their own body.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KeepBody;
 

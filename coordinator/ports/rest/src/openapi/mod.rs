@@ -117,8 +117,8 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
     examples::put(path, method, operation);
 }
 
-/// If `path` contains the session of a statement, returns the same path without the session, with its documentation.
-/// `None` for other paths.
+/// If `path` names both a session and a statement, returns the path without the session, and the documentation of that
+/// shorter path. `None` for other paths.
 fn without_session(path: &str, item: &PathItem) -> Option<(String, PathItem)> {
     let rest = path.strip_prefix("/api/v1/sessions/{sessionId}/statements/{jobId}")?;
     let mut item = item.clone();

@@ -187,8 +187,8 @@ impl FromStr for Position {
     }
 }
 
-/// The events between two positions, each with its name and position. `repeats_state`: send `state` again, although the
-/// position has not changed.
+/// Returns the events between two positions, each with its name and position. If `repeats_state` is true, `state` is
+/// sent again, although the position has not changed.
 fn events_between(
     seen: Position,
     now: Position,

@@ -139,8 +139,8 @@ impl Head {
         wait.min(MAX_LONG_POLL_WAIT.saturating_sub(self.arrival.elapsed()))
     }
 
-    /// Returns the caller. Operations of this caller wait for the registry's leader until `leader_wait` after the
-    /// request's arrival.
+    /// Returns the caller. The caller's operations wait for the registry's leader for at most `leader_wait`, counted
+    /// from the request's arrival.
     pub(crate) fn caller(&self, api: &Api) -> Caller {
         self.caller_from(api, self.arrival)
     }
@@ -154,7 +154,7 @@ impl Head {
     }
 }
 
-/// Tells proxies not to buffer the body. By default, nginx does, even on disk.
+/// Tells proxies not to buffer the body. By default, nginx buffers bodies, even on disk.
 pub(crate) fn unbuffered(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));

@@ -223,8 +223,8 @@ async fn follow(
     ))
 }
 
-/// Adds headers that say how many rows the result has, and whether it is truncated. For formats that cannot contain
-/// this information.
+/// Adds headers that say how many rows the result has, and whether it is truncated. Formats that cannot contain this
+/// information need these headers.
 fn with_row_count(mut response: Response, reader: Option<&ResultReader>) -> Response {
     let rows = reader.map_or(0, ResultReader::row_count);
     let truncated = reader.is_some_and(ResultReader::is_truncated);
@@ -235,8 +235,8 @@ fn with_row_count(mut response: Response, reader: Option<&ResultReader>) -> Resp
     response
 }
 
-/// Creates a response body from a stream. First waits up to `max_wait` for the first chunk: most errors occur before
-/// it, and the response can then still get an error status.
+/// Creates a response body from a stream. First waits up to `max_wait` for the first chunk. Most errors occur before
+/// that chunk, while the response can still get an error status.
 pub(crate) async fn download(
     api: &Api,
     caller: &Caller,

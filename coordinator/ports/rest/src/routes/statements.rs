@@ -230,7 +230,7 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
     Ok(mark_if_stale(api, stale, Json(view).into_response()))
 }
 
-/// Sends a list of statements as JSON lines: the page `first`, and with `all_pages` also all pages after it.
+/// Sends a list of statements as JSON lines. Sends the page `first`, and all later pages if `all_pages` is true.
 fn lines(
     service: Service,
     caller: Caller,

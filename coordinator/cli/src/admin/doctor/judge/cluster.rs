@@ -9,7 +9,7 @@ use crate::admin::doctor::facts::NodeFacts;
 
 /// Warn if clocks differ by more than this, in ms: times in logs are then hard to compare.
 const CLOCKS_WARN_MS: i64 = 500;
-/// If clocks differ by more than this, in ms, the cluster no longer cleans up idle sessions and old statements.
+/// Clock difference in ms above which the cluster no longer cleans up idle sessions and old statements.
 const CLOCKS_STOP_MS: i64 = 5_000;
 /// Warn if at least this much of a limit is used, in percent.
 const LIMIT_WARN_PERCENT: u64 = 90;
@@ -228,7 +228,7 @@ fn versions(facts: &Facts, findings: &mut Findings) {
 
 fn limits(totals: Totals, findings: &mut Findings) {
     let (live, most) = (totals.live_sessions, totals.max_sessions);
-    // In SHARED mode, older versions always report 1 of 1 sessions, which is no problem.
+    // In SHARED mode, older versions always report that 1 of 1 sessions is in use. That needs no warning.
     if most > 1 && live.saturating_mul(100) >= most.saturating_mul(LIMIT_WARN_PERCENT) {
         let setting = if totals.shared {
             "limits.client-sessions"

@@ -20,7 +20,7 @@ const MIN_SYNCS_FOR_P99: u64 = 200;
 const MIN_SYNCS_FOR_P50: u64 = 20;
 /// Warn if syncs to disk take longer than this, in µs: every statement waits for a sync.
 const SYNC_WARN_US: u64 = 100_000;
-/// If syncs to disk take longer than this, in µs, elections may start: the shortest election timeout is 300 ms.
+/// Sync time in µs above which elections may start. The shortest election timeout is 300 ms.
 const SYNC_BAD_US: u64 = 300_000;
 
 pub(super) fn judge(node: &NodeFacts, findings: &mut Findings) {
@@ -193,7 +193,7 @@ fn lease(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings
     let Some(lease) = &diagnosis.lease else {
         return;
     };
-    // Nodes in a state other than `Up` need no lease, or have a finding of their own.
+    // A node that is not `Up` either needs no lease or already has another finding.
     if lease.needed && !lease.held && node.entry.state() == NodeState::Up {
         findings.add(
             Check::Leases,

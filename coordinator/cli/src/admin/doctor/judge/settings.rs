@@ -54,7 +54,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         };
         findings.add(
             Check::Settings,
-            // `settings set` is the normal way to change a setting.
+            // A difference is only a note, because `settings set` is the normal way to change a setting.
             Severity::Note,
             None,
             format!(

@@ -6,7 +6,7 @@ use libra_proto::admin::{EndpointDiagnosis, KeptSlot, PluginState, Reachable, Ta
 
 use super::{Check, Facts, Findings, Severity, listed};
 
-/// If Spark computes a statement for this long after its end, in ms, the server needs help.
+/// A Spark server needs help if it still computes a statement this many ms after the statement has ended.
 const KEPT_TOO_LONG_MS: u64 = 60_000;
 
 /// What each node reports about one Spark endpoint, by node id.
@@ -51,8 +51,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Checks whether sessions see the same tables on all endpoints, and in the applications that Libra starts with the
-/// `configured` metastore.
+/// Checks whether sessions see the same tables on all endpoints and in the applications that Libra launches.
+/// `configured` is the metastore of these applications.
 fn catalogs(
     endpoints: &BTreeMap<&str, EndpointByNode<'_>>,
     configured: Option<&String>,
@@ -251,7 +251,7 @@ fn token(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
     }
 }
 
-/// Checks whether pools have a limit that needs the plug-in.
+/// Checks whether pools have a read limit that has no effect on the Spark server `name`. The limit needs the plug-in.
 fn read_limits(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
     let pools = by_node.values().flat_map(|it| &it.pools_without_read_limit);
     let pools: BTreeSet<&String> = pools.collect();
