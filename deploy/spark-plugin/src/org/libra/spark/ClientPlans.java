@@ -9,6 +9,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.SQL;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.CodedInputStream;
 import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
@@ -99,6 +100,12 @@ final class ClientPlans {
         }
       }
     }
+  }
+
+  /** Whether the plan is only a text of SQL, as most are. Then {@link #needs} finds nothing, but takes long to say so. */
+  static boolean isPlainSql(Plan plan) {
+    SQL sql = plan.getRoot().getSql();
+    return plan.getRoot().hasSql() && sql.equals(SQL.newBuilder().setQuery(sql.getQuery()).build());
   }
 
   private static FieldDescriptor field(Message message, String name) {

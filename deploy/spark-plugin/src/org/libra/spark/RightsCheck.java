@@ -19,7 +19,6 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.sparkproject.connect.grpc.ServerCall;
-import org.sparkproject.connect.protobuf.Message;
 
 /**
  * Refuses plans for which their user lacks a right, and notes the tables that each operation uses.
@@ -134,8 +133,10 @@ final class RightsCheck extends Rule<LogicalPlan> {
           .flatMap(name -> needOfUpload(Path.of(name).normalize(), caller).stream())
           .toList();
     }
-    boolean hasPlan = request instanceof ExecutePlanRequest || request instanceof AnalyzePlanRequest;
-    return hasPlan ? ClientPlans.needs((Message) request, caller) : List.of();
+    if (request instanceof ExecutePlanRequest execution && !ClientPlans.isPlainSql(execution.getPlan())) {
+      return ClientPlans.needs(execution.getPlan(), caller);
+    }
+    return request instanceof AnalyzePlanRequest analysis ? ClientPlans.needs(analysis, caller) : List.of();
   }
 
   /** @param name begins with a folder that says what Spark does with the upload */
