@@ -7,7 +7,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Pattern;
-import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
@@ -52,6 +51,7 @@ import scala.Option;
 import scala.Product;
 import scala.Tuple2;
 import scala.collection.Iterable;
+import scala.collection.Iterator;
 import scala.collection.immutable.Map;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -145,7 +145,11 @@ final class PlanNeeds {
   }
 
   private static Set<String> names(Set<Securable> tables) {
-    return tables.stream().map(Securable::toString).collect(Collectors.toSet());
+    Set<String> names = new HashSet<>();
+    for (Securable table : tables) {
+      names.add(table.toString());
+    }
+    return names;
   }
 
   /** Whether the plan contains code of a user. */
@@ -155,7 +159,9 @@ final class PlanNeeds {
 
   /** The rights that the plan needs and nobody has granted. */
   List<Need> missing() {
-    return needs.stream().filter(need -> !grants.allow(need) && !ownsSchema(need)).toList();
+    List<Need> missing = new ArrayList<>(needs);
+    missing.removeIf(need -> grants.allow(need) || ownsSchema(need));
+    return missing;
   }
 
   /** Whoever owns a schema owns what is in it. Spark is asked only if there is no grant. */
@@ -213,8 +219,10 @@ final class PlanNeeds {
       return;
     }
     addRelation(plan, caller);
-    CollectionConverters.asJava(plan.children()).forEach(child -> add(child, caller));
-    CollectionConverters.asJava(plan.expressions()).forEach(expression -> add(expression, caller));
+    for (Iterator<LogicalPlan> children = plan.children().iterator(); children.hasNext(); ) {
+      add(children.next(), caller);
+    }
+    addAll(plan.expressions(), caller);
   }
 
   /** A view runs with the rights of its owner. A temporary one belongs to whoever uses it. */
@@ -233,7 +241,13 @@ final class PlanNeeds {
       add(plan, caller);
     }
     addCode(expression, caller);
-    CollectionConverters.asJava(expression.children()).forEach(child -> add(child, caller));
+    addAll(expression.children(), caller);
+  }
+
+  private void addAll(Seq<Expression> expressions, Caller caller) {
+    for (Iterator<Expression> all = expressions.iterator(); all.hasNext(); ) {
+      add(all.next(), caller);
+    }
   }
 
   private void addCode(Object node, Caller caller) {

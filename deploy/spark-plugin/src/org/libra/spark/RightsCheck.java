@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -112,7 +113,8 @@ final class RightsCheck extends Rule<LogicalPlan> {
     if (!grants.concern(caller) || (caller.isAdmin() && !caller.isReader())) {
       return false;
     }
-    List<Need> missing = needs(request, caller).stream().filter(need -> !grants.allow(need)).toList();
+    List<Need> missing = new ArrayList<>(needs(request, caller));
+    missing.removeIf(grants::allow);
     if (missing.isEmpty()) {
       return false;
     }

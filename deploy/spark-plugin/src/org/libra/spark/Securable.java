@@ -5,8 +5,8 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.StringJoiner;
 import java.util.regex.Pattern;
-import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -32,13 +32,16 @@ record Securable(Kind kind, List<String> name, String owner) {
     COMMAND
   }
 
-  private static final Pattern PLAIN = Pattern.compile("[a-z0-9_]+");
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
   static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   static Securable named(Kind kind, List<String> name, String owner) {
-    List<String> lowerCase = name.stream().map(part -> part.toLowerCase(Locale.ROOT)).toList();
-    return new Securable(kind, lowerCase, owner == null ? "" : owner);
+    // Each statement comes here, and a stream would take several times as long as the loop.
+    String[] lowerCase = new String[name.size()];
+    for (int i = 0; i < lowerCase.length; i++) {
+      lowerCase[i] = name.get(i).toLowerCase(Locale.ROOT);
+    }
+    return new Securable(kind, List.of(lowerCase), owner == null ? "" : owner);
   }
 
   static Securable table(CatalogPlugin catalog, Identifier identifier, String owner) {
@@ -107,7 +110,11 @@ record Securable(Kind kind, List<String> name, String owner) {
   /** As in {@code GRANT … ON}, but tables without the word TABLE. */
   @Override
   public String toString() {
-    String text = name.stream().map(Securable::quoted).collect(Collectors.joining("."));
+    StringJoiner parts = new StringJoiner(".");
+    for (String part : name) {
+      parts.add(quoted(part));
+    }
+    String text = parts.toString();
     return switch (kind) {
       case TABLE -> text;
       case CATALOG -> "CATALOG " + text;
@@ -118,7 +125,11 @@ record Securable(Kind kind, List<String> name, String owner) {
   }
 
   private static String quoted(String part) {
-    return PLAIN.matcher(part).matches() ? part : "`" + part.replace("`", "``") + "`";
+    boolean isPlain = !part.isEmpty();
+    for (char letter : part.toCharArray()) {
+      isPlain &= (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9') || letter == '_';
+    }
+    return isPlain ? part : "`" + part.replace("`", "``") + "`";
   }
 
   /** With scheme and host, and without a slash at the end. */
