@@ -229,6 +229,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.Submit.failed")
         .boxed(".libra.registry.v1.Submit.access")
         .boxed(".libra.registry.v1.StatementRecord.access")
+        .boxed(".libra.registry.v1.StatementRecord.left_behind_in")
         .boxed(".libra.registry.v1.CreateSession.client")
         .boxed(".libra.registry.v1.SessionRecord.closed_by")
         .boxed(".libra.registry.v1.StatementRecord.cancelled_by")

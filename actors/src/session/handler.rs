@@ -98,7 +98,8 @@ fn reconcile(me: &Me, state: &mut State) {
     match view.session.state() {
         SessionState::Starting => {
             start(me, state, &view);
-            clean_up(me, state, &view);
+            // Only statements that were left behind on another server can run now.
+            run_statements(me, state, &view);
         }
         SessionState::Open => {
             adopt_incarnation(me, state, &view);
@@ -225,14 +226,20 @@ fn run(me: &Me, state: &mut State, view: &SessionView, statement: Arc<StatementR
         // statement continues.
         return;
     }
-    let Some(spark) = state.spark() else { return };
-    let Some(incarnation) = &state.incarnation else {
+    let Some(incarnation) = statement.incarnation_in(&view.session) else {
         return;
     };
+    let client = match statement.left_behind_in {
+        Some(_) => state.client_at(&statement.endpoint),
+        None => state.client(),
+    };
+    let Some(client) = client else { return };
+    let spark = state.spark_session(&client, incarnation);
+    let spark_session_id = incarnation.spark_session_id.clone();
     let job = JobId(statement.job);
     let (intents, intents_seen) = watch::channel(intents_of(&statement));
     if statement.forwarded.is_some() {
-        let (me, spark_session_id) = (me.clone(), incarnation.spark_session_id.clone());
+        let me = me.clone();
         let watcher = Watcher {
             ports: state.ports.clone(),
             spark,
@@ -269,7 +276,7 @@ fn run(me: &Me, state: &mut State, view: &SessionView, statement: Arc<StatementR
         limits: state.options.statement,
         statement,
     };
-    let (me, spark_session_id) = (me.clone(), incarnation.spark_session_id.clone());
+    let me = me.clone();
     let span = spans::run(&runner.statement, state.epoch);
     let run = async move {
         let outcome = runner.run().await;
@@ -345,14 +352,16 @@ fn fail(me: &Me, state: &mut State, error: StatementError) {
 }
 
 /// Commits that the Spark session `lost` is gone, and the id of the new Spark session that replaces it. The
-/// outcome of running statements becomes unknown. Does nothing if `lost` was already replaced.
+/// outcome of running statements becomes unknown. If `lost` was already replaced, this ends only the statements that were
+/// left behind there.
 fn reset(me: &Me, state: &mut State, lost: &str, reason: &str) {
     let Some(view) = ours(me, state) else { return };
-    if view.session.spark_session_id != lost {
+    let is_present = view.session.spark_session_id == lost;
+    if !is_present && view.running.iter().all(|it| it.spark_session_id != lost) {
         return reconcile(me, state);
     }
     let keeps_state = view.session.keeps_state || view.session.state() == SessionState::Closing;
-    if view.session.client.is_some() && !keeps_state {
+    if is_present && view.session.client.is_some() && !keeps_state {
         return fail(me, state, ErrorClass::SessionReset.error(reason));
     }
     if state.proposing.contains(&Proposal::Reset) {
@@ -364,7 +373,7 @@ fn reset(me: &Me, state: &mut State, lost: &str, reason: &str) {
     let reset = ResetSession {
         session_id: state.id.to_string(),
         epoch: state.epoch.0,
-        old_spark_session_id: view.session.spark_session_id,
+        old_spark_session_id: lost.to_owned(),
         new_spark_session_id: Uuid::new_v4().to_string(),
         reason: reason.to_owned(),
         never_sent: state.never_sent.iter().map(|job| job.0).collect(),

@@ -10,7 +10,7 @@ use libra_actors::fair::model::{Candidate, Contender, Order, PoolShare};
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::{BatchId, JobId};
 
-use super::target::DriverState;
+use super::target::{DriverState, mebibytes};
 
 /// If another node has launched a batch and no driver asks for admission within this time, the batch is launched again.
 /// The wait is needed because that node may have submitted a driver without being able to record the submission.
@@ -27,6 +27,9 @@ const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
 /// If a batch must stop, its driver is killed after this time without a report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Spark's settings for the memory of a program's processes, and their default in MiB.
+const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
+const DEFAULT_MEMORY: u64 = 1_024;
 
 /// What the leader observes of the driver of a batch, besides the registry's record.
 #[derive(Debug, Default)]
@@ -175,11 +178,32 @@ pub(crate) fn next_launches<'a>(
     granted.map(|job| BatchId(job.0)).collect()
 }
 
+/// Whether the cluster has room for an executor if all these batches have drivers. `machines` has each machine's memory
+/// in MiB. `defaults` has the settings that hold unless a batch has its own; the first takes precedence.
+pub(crate) fn leaves_room(
+    machines: &[u64],
+    batches: &[&BatchRecord],
+    defaults: [&BTreeMap<String, String>; 2],
+) -> bool {
+    let memory = |batch: &BatchRecord, key: &str| {
+        let own = batch.program.iter().map(|program| &program.conf);
+        let value = own.chain(defaults).find_map(|conf| conf.get(key));
+        value
+            .and_then(|it| mebibytes(key, it))
+            .unwrap_or(DEFAULT_MEMORY)
+    };
+    let all = batches
+        .iter()
+        .flat_map(|batch| MEMORY.map(|key| memory(batch, key)));
+    let max = max_drivers(machines, all.max().unwrap_or_default());
+    max.is_none_or(|max| batches.len() as u64 <= max)
+}
+
 /// How many drivers can run at once and still leave room for an executor. Without that room, each program would wait
 /// forever for memory that the other programs hold. `None` if no machine is known.
 ///
 /// `machines` has each machine's memory in MiB. `largest` is the memory of the largest driver or executor in MiB.
-pub(crate) fn max_drivers(machines: &[u64], largest: u64) -> Option<u64> {
+fn max_drivers(machines: &[u64], largest: u64) -> Option<u64> {
     let processes: u64 = machines.iter().map(|memory| memory / largest.max(1)).sum();
     // One program may need no executor.
     (!machines.is_empty()).then(|| processes.saturating_sub(1).max(1))

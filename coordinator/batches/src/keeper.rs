@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
 use super::launch::Launcher;
-use super::target::{self, DriverState, mebibytes};
+use super::target::{self, DriverState};
 
 /// Interval between two checks of all drivers.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,9 +34,6 @@ const MAX_QUESTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum time between two questions about the cluster's machines, and the timeout of each question.
 const MACHINES_INTERVAL: Duration = Duration::from_secs(10);
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
-/// Spark's settings for the memory of a program's processes, and their default in MiB.
-const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
-const DEFAULT_MEMORY: u64 = 1_024;
 
 /// Gives drivers to batches while this node is the leader. Never returns.
 pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentity) {
@@ -148,28 +145,6 @@ impl Keeper {
         }
     }
 
-    /// Whether the cluster has room for an executor if all these batches have drivers.
-    fn leaves_room(&self, batches: &[&Arc<BatchRecord>]) -> bool {
-        let config = self.launcher.service.config();
-        let memory = |batch: &BatchRecord, key: &str| {
-            let own = batch
-                .program
-                .as_ref()
-                .and_then(|program| program.conf.get(key));
-            let value = own
-                .or(self.launcher.launch.conf.get(key))
-                .or(config.spark.conf.get(key));
-            value
-                .and_then(|value| mebibytes(key, value))
-                .unwrap_or(DEFAULT_MEMORY)
-        };
-        let all = batches
-            .iter()
-            .flat_map(|batch| MEMORY.map(|key| memory(batch, key)));
-        let max = decide::max_drivers(&self.machines, all.max().unwrap_or_default());
-        max.is_none_or(|max| batches.len() as u64 <= max)
-    }
-
     /// Launches as many queued batches as the limits on drivers allow.
     fn launch_next(&mut self) {
         let submitting: BTreeSet<BatchId> = self
@@ -179,7 +154,9 @@ impl Keeper {
             .map(|(id, _)| *id)
             .collect();
         let room = MAX_SUBMISSIONS.saturating_sub(submitting.len());
-        let order = Order::from(self.launcher.service.config().spark.scheduler_mode);
+        let config = self.launcher.service.config();
+        let order = Order::from(config.spark.scheduler_mode);
+        let defaults = [&self.launcher.launch.conf, &config.spark.conf];
         let next = self.launcher.registry.view(|registry| {
             let launched = registry.launched_batches();
             let free = registry.max_launched_batches().saturating_sub(launched);
@@ -193,13 +170,17 @@ impl Keeper {
             if self.machines.is_empty() {
                 return records.map(Arc::clone).collect();
             }
-            let has_driver = |batch: &&Arc<BatchRecord>| {
+            let has_driver = |batch: &&BatchRecord| {
                 batch.state() != BatchState::Queued || submitting.contains(&BatchId(batch.batch))
             };
-            let mut with_drivers: Vec<_> = registry.live_batches().filter(has_driver).collect();
+            let mut with_drivers: Vec<_> = registry
+                .live_batches()
+                .map(AsRef::as_ref)
+                .filter(has_driver)
+                .collect();
             let fitting = records.take_while(|batch| {
                 with_drivers.push(batch);
-                self.leaves_room(&with_drivers)
+                decide::leaves_room(&self.machines, &with_drivers, defaults)
             });
             fitting.map(Arc::clone).collect()
         });

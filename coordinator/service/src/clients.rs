@@ -71,6 +71,8 @@ pub struct ClientOperation {
     pub statement_tags: Vec<String>,
     /// True if the operation is known to change nothing. False = not known.
     pub only_reads: bool,
+    /// Whether the operation cannot change the state of its session.
+    pub leaves_session_unchanged: bool,
     /// True if the operation starts a streaming query, which continues after the operation and its client have ended.
     pub starts_stream: bool,
     /// Error from Spark's analysis of the operation. An operation with such an error takes no slot.
@@ -350,6 +352,7 @@ impl Service {
                 left_at_ms: 0,
                 tags: operation.tags,
                 only_reads: operation.only_reads,
+                leaves_session_unchanged: operation.leaves_session_unchanged,
                 starts_stream: operation.starts_stream,
                 ..Forwarded::default()
             })),

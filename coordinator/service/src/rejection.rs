@@ -86,7 +86,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         }
         RejectionCode::EndpointInUse => {
             let message = format!(
-                "endpoint `{subject}` has live sessions: {}",
+                "endpoint `{subject}` has live sessions, or still runs their statements: {}",
                 rejection.limit
             );
             ServiceError::new(ErrorCode::EndpointInUse, message).with("endpoint", subject)

@@ -196,7 +196,12 @@ impl Parts {
             self.leases.clone(),
             endpoints.clone(),
         ));
-        upkeep.spawn(upkeep::move_sessions(registry.clone(), endpoints, client));
+        upkeep.spawn(upkeep::move_sessions(
+            registry.clone(),
+            endpoints,
+            self.live.clone(),
+            client,
+        ));
         upkeep.spawn(self.service.clone().keep_profiles(client));
         upkeep.spawn(upkeep::rights(
             registry.clone(),

@@ -9,11 +9,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort, SessionView};
-use libra_actors::spark::{Client, ClientOptions, SparkErrorKind, SparkSession};
-use libra_proto::registry::{Incarnation, NoteSessionState, ResetSession, SessionState, command};
+use libra_actors::spark::{
+    Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
+};
+use libra_proto::registry::{
+    Incarnation, NoteSessionState, ResetSession, SessionState, StatementRecord, command,
+};
+use libra_proto::sql::may_change_session;
+use libra_proto::types::JobId;
+use libra_results::live::LiveStatuses;
 use libra_service::{Endpoints, RaftRegistry, losses};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 use uuid::Uuid;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -23,10 +31,16 @@ const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 const MIN_SILENCE: Duration = Duration::from_secs(10);
 
 /// Moves this node's sessions to other Spark servers where necessary. Never returns.
-pub(crate) async fn run(registry: RaftRegistry, endpoints: Endpoints, options: ClientOptions) {
+pub(crate) async fn run(
+    registry: RaftRegistry,
+    endpoints: Endpoints,
+    live: LiveStatuses,
+    options: ClientOptions,
+) {
     let mut servers = Servers {
         registry,
         endpoints,
+        live,
         options,
         refusing: BTreeMap::new(),
         silent: BTreeMap::new(),
@@ -43,6 +57,7 @@ pub(crate) async fn run(registry: RaftRegistry, endpoints: Endpoints, options: C
 struct Servers {
     registry: RaftRegistry,
     endpoints: Endpoints,
+    live: LiveStatuses,
     options: ClientOptions,
     /// Endpoints that refuse connections, each with the time of the first refusal.
     refusing: BTreeMap<String, Instant>,
@@ -77,8 +92,9 @@ impl Servers {
             {
                 let reason = format!("the Spark server at {endpoint} has ended");
                 for view in self.sessions(&endpoint) {
-                    self.continue_session(&view, &other, &reason, false).await;
+                    self.continue_session(&view, &other, &reason).await;
                 }
+                self.end_left_behind(&endpoint, &reason).await;
             }
         }
         let down: BTreeSet<String> = self.endpoints.down().collect();
@@ -119,7 +135,7 @@ impl Servers {
     fn sessions(&self, endpoint: &str) -> Vec<SessionView> {
         let mut views = self.all_sessions(endpoint);
         views.retain(|view| {
-            let has_runners = view.running.iter().any(|it| it.forwarded.is_none());
+            let has_runners = running_here(view).any(|it| it.forwarded.is_none());
             view.session.state() == SessionState::Starting || !has_runners
         });
         views
@@ -146,12 +162,12 @@ impl Servers {
             };
             if lost {
                 let reason = format!("the Spark server at {endpoint} was restarted");
-                self.continue_session(&view, endpoint, &reason, false).await;
+                self.continue_session(&view, endpoint, &reason).await;
             }
         }
     }
 
-    /// Moves each session away from a drained endpoint, between two statements. A session stays if it would lose state.
+    /// Moves each session away from a drained endpoint. A session stays if it would lose state.
     /// If the server is down, all sessions move, and keep the state that Libra has recorded.
     async fn empty(&self, endpoint: &str) {
         let Some(other) = self.endpoints.other_than(endpoint) else {
@@ -164,9 +180,9 @@ impl Servers {
         {
             let reason = format!("{endpoint} gives no answer, and is drained");
             for view in self.all_sessions(endpoint) {
-                self.continue_session(&view, &other, &reason, false).await;
+                self.continue_session(&view, &other, &reason).await;
             }
-            return;
+            return self.end_left_behind(endpoint, &reason).await;
         }
         let Some(client) = self
             .client(endpoint)
@@ -174,27 +190,106 @@ impl Servers {
         else {
             return;
         };
-        for view in self.sessions(endpoint) {
-            let Some(incarnation) = &view.session.incarnation else {
+        let views = self.all_sessions(endpoint);
+        let can_move = |view: &&SessionView| {
+            losses(&view.session, view.state.as_deref()).is_empty()
+                && running_here(view).all(|it| self.can_be_left_behind(it))
+        };
+        for view in views.iter().filter(can_move) {
+            if let Some(incarnation) = &view.session.incarnation {
+                self.leave(view, &client.session(incarnation), &other).await;
+            }
+        }
+    }
+
+    /// Whether the statement can end on the old server while its session continues on the new one.
+    fn can_be_left_behind(&self, statement: &StatementRecord) -> bool {
+        match &statement.forwarded {
+            Some(forwarded) => forwarded.leaves_session_unchanged,
+            // A move restarts the statement's runner. Rows that go straight to a reader are not stored, and would be lost.
+            None => {
+                !may_change_session(&statement.code)
+                    && !self.live.status(JobId(statement.job)).waits_for_reader
+            }
+        }
+    }
+
+    /// Moves a session from a server that works to the endpoint `to`. If that is not
+    /// possible now, the session continues where it is.
+    async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str) {
+        let reset = async {
+            self.take_last_state(view, spark).await.then_some(())?;
+            let reason = format!("{} is drained", view.session.endpoint);
+            Some(ResetSession {
+                is_drain: true,
+                left_behind: self.received_statements(view, spark).await?,
+                ..reset_of(view, to, &reason)
+            })
+        };
+        let left = match reset.await {
+            Some(reset) => {
+                let is_idle = reset.left_behind.is_empty();
+                self.propose(reset).await.then_some(is_idle)
+            }
+            None => None,
+        };
+        let answer = match left {
+            Some(true) => spark.release_session().await,
+            // The statements need the old Spark session. Spark closes it when it has been idle for long.
+            Some(false) => Ok(()),
+            None => spark
+                .state_changes(view.state.as_deref(), false)
+                .await
+                .map(drop),
+        };
+        if let Err(error) = answer {
+            tracing::debug!(session_id = view.session.session_id, %error, "left in Spark");
+        }
+    }
+
+    /// The running statements that Spark has received before it began to refuse the session's calls. `None` if one of
+    /// them cannot be left behind, or if Spark does not say which it has received.
+    async fn received_statements(
+        &self,
+        view: &SessionView,
+        spark: &SparkSession,
+    ) -> Option<Vec<u64>> {
+        // Statements may have started since `view` was read.
+        let view = self
+            .registry
+            .session(&view.session.session_id.parse().ok()?)?;
+        let received = running_here(&view).map(async |statement| {
+            let mut state = spark.status(&statement.operation_id).await.ok()??;
+            if state == OperationState::Unknown {
+                // It may have arrived just before the refusals began.
+                sleep(MAX_OPERATION_START_TIME).await;
+                state = spark.status(&statement.operation_id).await.ok()??;
+            }
+            if state == OperationState::Unknown {
+                return Some(None);
+            }
+            self.can_be_left_behind(statement)
+                .then_some(Some(statement.job))
+        });
+        let received: Option<Vec<_>> = join_all(received).await.into_iter().collect();
+        Some(received?.into_iter().flatten().collect())
+    }
+
+    /// Ends the statements that this node's sessions have left behind on a server that is now lost.
+    async fn end_left_behind(&self, endpoint: &str, reason: &str) {
+        for id in self.registry.owned_sessions() {
+            let Some(view) = self.registry.session(&id) else {
                 continue;
             };
-            if !losses(&view.session, view.state.as_deref()).is_empty() || !view.running.is_empty()
+            let mut running = view.running.iter();
+            if let Some(lost) =
+                running.find(|it| it.left_behind_in.is_some() && it.endpoint == endpoint)
             {
-                continue;
-            }
-            let spark = client.session(incarnation);
-            if !self.take_last_state(&view, &spark).await {
-                continue;
-            }
-            let reason = format!("{endpoint} is drained");
-            let released = if self.continue_session(&view, &other, &reason, true).await {
-                spark.release_session().await
-            } else {
-                // It has a new statement. Clients can go on.
-                spark.state_changes(None, false).await.map(drop)
-            };
-            if let Err(error) = released {
-                tracing::debug!(session_id = view.session.session_id, %error, "left in Spark");
+                let reset = ResetSession {
+                    old_spark_session_id: lost.spark_session_id.clone(),
+                    ..reset_of(&view, "", reason)
+                };
+                self.propose(reset).await;
             }
         }
     }
@@ -216,38 +311,23 @@ impl Servers {
         matches!(self.registry.propose(note).await, Proposed::Applied(_))
     }
 
-    /// Returns whether the session continues on the endpoint `to`.
-    async fn continue_session(
-        &self,
-        view: &SessionView,
-        to: &str,
-        reason: &str,
-        only_if_idle: bool,
-    ) -> bool {
-        let session = &view.session;
-        let reset = ResetSession {
-            session_id: session.session_id.clone(),
-            epoch: session.epoch,
-            old_spark_session_id: session.spark_session_id.clone(),
-            new_spark_session_id: Uuid::new_v4().to_string(),
-            reason: reason.to_owned(),
-            endpoint: to.to_owned(),
-            only_if_idle,
-            ..ResetSession::default()
-        };
+    /// Continues a session whose server is lost on the endpoint `to`.
+    async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
+        self.propose(reset_of(view, to, reason)).await;
+    }
+
+    /// Returns whether the registry has applied the command. If not, the next check tries again.
+    async fn propose(&self, reset: ResetSession) -> bool {
+        let session_id = reset.session_id.clone();
         let proposed = self
             .registry
             .propose(command::Kind::ResetSession(reset))
             .await;
-        if !matches!(proposed, Proposed::Applied(_)) {
-            // The next check tries again.
-            tracing::debug!(
-                session_id = session.session_id,
-                ?proposed,
-                "session not moved"
-            );
+        let is_applied = matches!(proposed, Proposed::Applied(_));
+        if !is_applied {
+            tracing::debug!(session_id, ?proposed, "session not moved");
         }
-        matches!(proposed, Proposed::Applied(_))
+        is_applied
     }
 
     /// Prepares one Spark server to take over sessions. Only the leader does this, and only if there are several servers.
@@ -272,6 +352,25 @@ impl Servers {
             });
         }
     }
+}
+
+/// The command that continues the session in a new Spark session on the endpoint `to`.
+fn reset_of(view: &SessionView, to: &str, reason: &str) -> ResetSession {
+    ResetSession {
+        session_id: view.session.session_id.clone(),
+        epoch: view.session.epoch,
+        old_spark_session_id: view.session.spark_session_id.clone(),
+        new_spark_session_id: Uuid::new_v4().to_string(),
+        reason: reason.to_owned(),
+        endpoint: to.to_owned(),
+        ..ResetSession::default()
+    }
+}
+
+/// The session's statements that run in its present Spark session.
+fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
+    let running = view.running.iter().map(AsRef::as_ref);
+    running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
 }
 
 /// Whether Spark no longer has the session.

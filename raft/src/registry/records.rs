@@ -213,11 +213,13 @@ pub(super) fn is_streaming(statement: &StatementRecord) -> bool {
     forwarded.is_some_and(|forwarded| forwarded.starts_stream)
 }
 
-/// Whether a queued statement could start if it got a slot: its session must be open, and its client must not be
-/// disconnected.
+/// Whether a queued statement could start if it got a slot: its session must be open, its client must not be
+/// disconnected, and it must not wait for another statement that runs again.
 pub(super) fn lets_start(session: &SessionRecord, statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
-    is_open(session) && forwarded.is_none_or(|forwarded| forwarded.left_at_ms == 0)
+    is_open(session)
+        && !statement.waits_for_turn
+        && forwarded.is_none_or(|forwarded| forwarded.left_at_ms == 0)
 }
 
 /// Size of the statement's text and parameters, in bytes.

@@ -159,7 +159,7 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
     let running = running.filter(|statement| statement.state() == StatementState::Running);
     let left = running.filter_map(|statement| {
         let session = backup.sessions.get(&statement.session_id)?;
-        let incarnation = session.incarnation.clone()?;
+        let incarnation = statement.incarnation_in(session)?.clone();
         session.application_id.is_empty().then_some(())?;
         Some((
             JobId(statement.job),

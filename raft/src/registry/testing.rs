@@ -131,10 +131,11 @@ impl Registry {
             let runs = self.index.sessions.get(&statement.session_id);
             let runs =
                 runs.is_some_and(|jobs| jobs.running.contains(job)) && !statement.waits_again;
-            if runs && !(is_open(session) || session.state() == SessionState::Closing) {
+            let stays = statement.left_behind_in.is_some();
+            if runs && !stays && !(is_open(session) || session.state() == SessionState::Closing) {
                 return violation(job, "runs in a session that is not open");
             }
-            if runs && session.spark_session_id != statement.spark_session_id {
+            if runs && !stays && session.spark_session_id != statement.spark_session_id {
                 return violation(job, "runs in another Spark session than its session's");
             }
             if !fits_replicas(statement, session.owner_node, runs) {
@@ -143,7 +144,7 @@ impl Registry {
             if state.has_ended() != (statement.completed_at_ms != 0) && self.clock_ms() != 0 {
                 return violation(job, "has an end without a time, or a time without an end");
             }
-            if statement.endpoint != session.endpoint && !state.has_ended() {
+            if statement.endpoint != session.endpoint && !state.has_ended() && !stays {
                 return violation(job, "is active on another endpoint than its session");
             }
             if statement.job > self.records.last_job || !self.is_indexed(*job) {

@@ -88,6 +88,7 @@ pub async fn run(options: Options) -> Result<Report> {
     let builder = Cluster::on(NOWHERE).isolated(1);
     let builder = builder.set("libra.batches.max-running", options.running);
     let mut cluster = spark.configure_cluster(builder).start().await?;
+    share_classes(cluster.any()?, &spark).await?;
     let mut clients = JoinSet::new();
     let killed = Arc::new(AtomicU32::new(0));
     for number in 0..CLIENTS {
@@ -159,6 +160,17 @@ pub async fn run(options: Options) -> Result<Report> {
     }
     report.took = began.elapsed();
     Ok(report)
+}
+
+/// Runs a batch of each kind, so that the JVMs of all later batches can share their classes.
+async fn share_classes(api: &Api, spark: &Standalone) -> Result<()> {
+    let program = Program::compile()?;
+    let plain = submit(api, &program.batch("plain", 1, 0)).await?;
+    let with_context = submit(api, &program.batch_with_context("context", 1, 0)).await?;
+    for batch in [plain, with_context] {
+        ended(api, &batch.batch_id, TIME_LIMIT).await?;
+    }
+    spark.share_classes()
 }
 
 /// Waits until another program has begun. On a busy machine, drivers would otherwise be killed again and again before they

@@ -3,7 +3,7 @@
 //! **Invariant:** both listen on 127.0.0.1 only. Drivers and executors belong to the worker's
 //! process group and end with it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -29,7 +29,8 @@ const LOOPBACK: [&str; 2] = ["SPARK_LOCAL_IP", "127.0.0.1"];
 const SUBMISSION_PORT: &str = "spark.master.rest.port";
 /// Environment variable with options for each JVM.
 const JVM_OPTIONS: &str = "JAVA_TOOL_OPTIONS";
-const ARCHIVE: &str = "classes.jsa";
+/// A file with more options for each JVM. Its content can change while the worker runs.
+const OPTIONS_FILE: &str = "options";
 const READY_WITHIN: Duration = Duration::from_secs(120);
 
 /// An application as the master shows it.
@@ -91,7 +92,8 @@ pub struct Standalone {
     _master: GroupProcess,
     home: PathBuf,
     _dir: TempDir,
-    _archive: Option<TempDir>,
+    /// The folder with the lists and the archive of the JVMs' classes.
+    classes: Option<TempDir>,
 }
 
 impl Standalone {
@@ -104,23 +106,55 @@ impl Standalone {
         Self::start_with(Some((cores, memory)), None).await
     }
 
-    /// Like [`Standalone::start`], for runs with hundreds of drivers: the JVMs of the worker share an archive of Spark's
-    /// classes. So each of them needs a third of the processor time.
+    /// Like [`Standalone::start`], for runs with hundreds of drivers. The JVMs of the worker list the classes that they
+    /// load, until [`Standalone::share_classes`] is called.
     ///
     /// # Errors
     /// As [`Standalone::start`].
     pub async fn start_for_many_drivers(cores: u32, memory: u32) -> Result<Self> {
-        let archive = tempfile::tempdir()?;
-        let file = archive.path().join(ARCHIVE);
-        let created = Command::new(PathBuf::from(required("SPARK_HOME")?).join("bin/spark-submit"))
+        let classes = tempfile::tempdir()?;
+        let lists = classes.path().join("%p.list");
+        let option = format!("-XX:DumpLoadedClassList={}", lists.display());
+        fs::write(classes.path().join(OPTIONS_FILE), option)?;
+        Self::start_with(Some((cores, memory)), Some(classes)).await
+    }
+
+    /// Makes an archive of the classes that the JVMs have loaded so far. Later JVMs share the archive, and so need a
+    /// quarter of the processor time.
+    ///
+    /// # Errors
+    /// If the cluster was not started with [`Standalone::start_for_many_drivers`], or Java makes no archive.
+    pub fn share_classes(&self) -> Result<()> {
+        let folder = self.classes.as_ref().context("no lists of classes")?.path();
+        let mut lines = BTreeSet::new();
+        for file in fs::read_dir(folder)? {
+            let path = file?.path();
+            if path.extension().is_some_and(|it| it == "list") {
+                let list = fs::read_to_string(path)?;
+                // The last line of a JVM that still runs may be incomplete.
+                let whole = list.rsplit_once('\n').unwrap_or_default().0;
+                let classes = whole.lines().filter(|it| !it.contains(" source: "));
+                lines.extend(classes.filter_map(|it| it.split(" id: ").next().map(str::to_owned)));
+            }
+        }
+        // Lines that begin with `@` describe lambdas. They must come after their classes.
+        let (lambdas, classes): (Vec<_>, Vec<_>) =
+            lines.into_iter().partition(|it| it.starts_with('@'));
+        let (list, archive) = (folder.join("all"), folder.join("classes.jsa"));
+        fs::write(&list, [classes, lambdas].concat().join("\n"))?;
+        let shared = format!("-XX:SharedArchiveFile={}", archive.display());
+        let dump = format!(
+            "-Xshare:dump -XX:SharedClassListFile={} {shared}",
+            list.display()
+        );
+        // The archive holds only for the class path that Spark's scripts make.
+        let mut command = Command::new(self.home.join("bin/spark-submit"));
+        let created = command
             .arg("--version")
-            .env(
-                JVM_OPTIONS,
-                format!("{JAVA_OPTIONS} -XX:ArchiveClassesAtExit={}", file.display()),
-            )
+            .env("SPARK_SUBMIT_OPTS", dump)
             .output()?;
-        ensure!(file.exists(), "no class archive: {created:?}");
-        Self::start_with(Some((cores, memory)), Some(archive)).await
+        ensure!(archive.exists(), "no class archive: {created:?}");
+        Ok(fs::write(folder.join(OPTIONS_FILE), shared)?)
     }
 
     /// Starts a master without workers: it accepts drivers, but they never run.
@@ -131,7 +165,7 @@ impl Standalone {
         Self::start_with(None, None).await
     }
 
-    async fn start_with(worker: Option<(u32, u32)>, archive: Option<TempDir>) -> Result<Self> {
+    async fn start_with(worker: Option<(u32, u32)>, classes: Option<TempDir>) -> Result<Self> {
         let home = PathBuf::from(required("SPARK_HOME")?);
         let dir = tempfile::tempdir()?;
         let (master, web, submissions) = (free_port()?, free_port()?, free_port()?);
@@ -147,9 +181,9 @@ impl Standalone {
                     format!("-D{SUBMISSION_PORT}={submissions}"),
                 )
                 .args(arguments);
-            if let Some(folder) = &archive {
-                let file = folder.path().join(ARCHIVE);
-                let options = format!("{JAVA_OPTIONS} -XX:SharedArchiveFile={}", file.display());
+            if let Some(folder) = &classes {
+                let file = folder.path().join(OPTIONS_FILE);
+                let options = format!("{JAVA_OPTIONS} -XX:VMOptionsFile={}", file.display());
                 command.env(JVM_OPTIONS, options);
             }
             GroupProcess::start(name, command, &dir.path().join(format!("{name}.log")))
@@ -182,7 +216,7 @@ impl Standalone {
             _master: own_master,
             home,
             _dir: dir,
-            _archive: archive,
+            classes,
         };
         until("the master and its worker", READY_WITHIN, || async {
             Ok(started

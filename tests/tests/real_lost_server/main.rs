@@ -23,7 +23,8 @@ async fn long_real_sessions_outlive_ten_spark_servers() -> Result<()> {
     kill_servers(10).await
 }
 
-/// Kills the server that has the users' sessions, again and again. The last time there is no other one, so it starts again.
+/// First drains the server that has the users' sessions, while they run statements. Then kills their server, again and
+/// again. The last time there is no other one, so it starts again.
 #[expect(clippy::print_stdout, reason = "the users print how long they wait")]
 async fn kill_servers(losses: usize) -> Result<()> {
     let folder = tempfile::tempdir()?;
@@ -44,11 +45,19 @@ async fn kill_servers(losses: usize) -> Result<()> {
         .arg(losses.to_string())
         .env("PYTHONDONTWRITEBYTECODE", "1");
     let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
-    until_printed(&mut users, "ready", 1).await?;
+    until_printed(&mut users, "busy", 1).await?;
 
     let (admin, endpoint) = (format!("127.0.0.1:{}", node.grpc()), other.endpoint());
-    let add = ["admin", "--endpoint", &admin, "endpoints", "add", &endpoint];
-    libra(&add).await?.expect(0)?;
+    let endpoints = async |command, name| {
+        let output = libra(&["admin", "--endpoint", &admin, "endpoints", command, name]).await?;
+        output.expect(0).map(drop)
+    };
+    let drained = used.endpoint();
+    endpoints("add", &endpoint).await?;
+    endpoints("drain", &drained).await?;
+    until_printed(&mut users, "ready", 1).await?;
+    endpoints("undrain", &drained).await?;
+    std::mem::swap(&mut used, &mut other);
     for loss in 1..=losses {
         if loss < losses {
             until_up(&node, &other.endpoint()).await?;

@@ -1,10 +1,12 @@
 """Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT FOLDER LOSSES`.
 
-They have a session each: through PySpark, JDBC, ADBC, REST and Flight SQL. Before each loss they print `ready`. Then somebody
+They have a session each: through PySpark, JDBC, ADBC, REST and Flight SQL. First they print `busy`, and somebody drains
+their server. Before each loss they print `ready`. Then somebody
 kills a server, and creates the file `1` in FOLDER, after the next loss `2`, and so on. The users read everything, and print
 `right`.
 """
 
+import concurrent.futures
 import datetime
 import json
 import os
@@ -183,6 +185,42 @@ def running():
         return len(json.load(answer)["statements"])
 
 
+def endpoints():
+    with urllib.request.urlopen(f"{REST}/api/v1/sessions") as answer:
+        return {session["endpoint"] for session in json.load(answer)["sessions"]}
+
+
+def work_during_drain():
+    """Statements that run end on the old server, once. New ones do not wait for them."""
+    gate, script = FOLDER / "gate", FOLDER / "gated.sh"
+    script.write_text(f"echo ran >>{FOLDER}/runs; until [ -e {gate} ]; do sleep 0.1; done; cat")
+    gated = f"SELECT TRANSFORM(id) USING 'sh {script}' AS (id) FROM range(7, 8, 1, 1)"
+    statements = [
+        lambda: rest(gated),
+        lambda: USERS[2](gated),
+        lambda: spark.sql(gated).collect()[0].id,
+        lambda: spark.sql(gated).write.parquet(str(FOLDER / "gated")),
+    ]
+    old = endpoints()
+    with concurrent.futures.ThreadPoolExecutor(len(statements)) as pool:
+        results = [pool.submit(statement) for statement in statements]
+        while running() < len(statements):
+            time.sleep(0.05)
+        print("busy", flush=True)
+        while endpoints() & old:
+            time.sleep(0.05)
+        assert rest("SELECT count(*) FROM even") == "5" and spark.table("even").count() == 5
+        assert not any(result.done() for result in results), results
+        gate.touch()
+        assert [result.result() for result in results] == ["7", "7", "7", None]
+    assert (FOLDER / "runs").read_text().count("ran") == len(statements)
+    assert spark.read.parquet(str(FOLDER / "gated")).count() == 1
+    assert "TABLE_OR_VIEW_NOT_FOUND" in error_of(spark.table("dropped").count)
+
+
+spark.range(1).createTempView("dropped")
+spark.sql("DROP VIEW dropped")
+work_during_drain()
 for loss in range(1, LOSSES + 1):
     ends.clear()
     forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")

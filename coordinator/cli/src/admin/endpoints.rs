@@ -45,7 +45,7 @@ pub(super) enum EndpointsCommand {
     },
     /// Places no new sessions on an endpoint, and moves those that are there to other endpoints.
     ///
-    /// Each session moves between two of its statements. Sessions that would lose something stay, such as those
+    /// Queries and writes that run end on this endpoint. Sessions that would lose something stay, such as those
     /// with checkpoints.
     Drain(EndpointArguments),
     /// Places new sessions on an endpoint again.

@@ -124,6 +124,7 @@ impl Connect {
             tags: execution.tags,
             statement_tags: statement_tags(&call.headers),
             only_reads: execution.only_reads,
+            leaves_session_unchanged: execution.leaves_session_unchanged,
             starts_stream: execution.starts_stream,
             failed: None,
         })
@@ -256,6 +257,10 @@ impl Connect {
         let Some(record) = self.until_started(record).await? else {
             return Ok(reattach_response());
         };
+        if call.upstream.keeps_state && !call.upstream.has_run(&record) {
+            // The session has moved while the statement waited. This error makes the call find the new server.
+            return Err(status::session_changed(&call.ids.session_id).into());
+        }
         let Some(plan) = self.operations.take_plan(job) else {
             return Err(status::operation_not_found(&record.operation_id).into());
         };

@@ -8,6 +8,8 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use libra_proto::sql::may_change_session;
+
 use super::plan_names::{UNKNOWN, command, relation};
 use super::query_text::is_query;
 use super::reads::relation_only_reads;
@@ -42,6 +44,8 @@ const COMMON: u32 = 1;
 const SQL: u32 = 10;
 
 // Field numbers in the protobuf message `Command`.
+/// `WriteOperation`, `WriteOperationV2` and `MergeIntoTableCommand`.
+const WRITES: [u32; 3] = [2, 4, 16];
 const SQL_COMMAND: u32 = 5;
 const WRITE_STREAM: u32 = 6;
 const STREAMING_QUERY: u32 = 7;
@@ -62,6 +66,8 @@ pub(crate) struct Execution {
     pub(crate) tags: Vec<String>,
     /// Whether it is certain that the execution changes nothing.
     pub(crate) only_reads: bool,
+    /// Whether the execution leaves the state of its session as it is. It may change tables.
+    pub(crate) leaves_session_unchanged: bool,
     pub(crate) starts_stream: bool,
 }
 
@@ -91,15 +97,22 @@ impl Execution {
             COMMAND => of_command(&operation).unwrap_or_default(),
             _ => Default::default(),
         };
+        let only_reads = number == ROOT && relation_only_reads(&operation);
+        let command = only(&operation, |_| number == COMMAND).map(|(command, _)| command);
+        let leaves_session_unchanged = match (command, steps.sql) {
+            (None | Some(SQL_COMMAND), Some(sql)) => !may_change_session(sql),
+            (Some(command), _) => WRITES.contains(&command),
+            (None, None) => false,
+        };
         Self {
             code: shortened(&steps.code(), max_code_bytes),
             description: steps.description(),
             kind,
             reattachable: values(message, REQUEST_OPTIONS).any(is_reattachable),
             tags: tags(message),
-            only_reads: number == ROOT && relation_only_reads(&operation),
-            starts_stream: number == COMMAND
-                && only(&operation, |_| true).is_some_and(|(it, _)| it == WRITE_STREAM),
+            only_reads,
+            leaves_session_unchanged: only_reads || leaves_session_unchanged,
+            starts_stream: command == Some(WRITE_STREAM),
         }
     }
 
@@ -124,6 +137,7 @@ impl Execution {
             reattachable: false,
             tags: Vec::new(),
             only_reads: false,
+            leaves_session_unchanged: false,
             starts_stream: false,
         }
     }

@@ -124,6 +124,9 @@ impl Upstreams {
     ) -> Result<Arc<Upstream>, Failure> {
         let id = client_session_id(caller.user(), &ids.session_id);
         let id = id.ok_or_else(|| status::no_uuid(&ids.session_id))?;
+        if let Some(earlier) = self.session_before_move(&id, ids) {
+            return self.connect(id, &earlier, &ids.session_id);
+        }
         let open = self.open.lock().get(&id).cloned();
         let open = open.filter(|it| self.service.is_client_session(&id, &it.incarnation));
         let upstream = if let Some(upstream) = open {
@@ -139,7 +142,9 @@ impl Upstreams {
                     self.service.open_client_session(caller, &id, new).await?
                 }
             };
-            self.open(id, &record, &ids.session_id)?
+            let upstream = self.connect(id.clone(), &record, &ids.session_id)?;
+            self.open.lock().insert(id, Arc::clone(&upstream));
+            upstream
         };
         if method.opens_sessions() {
             let endpoint = upstream.client.endpoint().name();
@@ -148,8 +153,22 @@ impl Upstreams {
         Ok(upstream)
     }
 
+    /// The session as it was on a drained server, if the call is about an operation that still runs there.
+    fn session_before_move(&self, id: &SessionId, ids: &RequestIds) -> Option<SessionRecord> {
+        let statement = self
+            .service
+            .client_operation(id, ids.operation_id.as_deref()?)?;
+        let incarnation = statement.left_behind_in.as_deref();
+        let incarnation = incarnation.filter(|_| !statement.state().has_ended())?;
+        Some(SessionRecord {
+            endpoint: statement.endpoint.clone(),
+            incarnation: Some(incarnation.clone()),
+            ..self.service.client_session(id)?
+        })
+    }
+
     /// `public_id` = the client's id of the session.
-    fn open(
+    fn connect(
         &self,
         id: SessionId,
         record: &SessionRecord,
@@ -170,8 +189,8 @@ impl Upstreams {
             ReplacedId::new(&incarnation.spark_session_id, public_id),
             ReplacedId::new(&incarnation.server_side_session_id, &known),
         ];
-        let upstream = Arc::new(Upstream {
-            id: id.clone(),
+        Ok(Arc::new(Upstream {
+            id,
             public_server_session_id: known,
             replaced_ids: replaced.into_iter().flatten().collect(),
             keeps_state: record.keeps_state,
@@ -182,9 +201,7 @@ impl Upstreams {
             incarnation,
             last_used: Mutex::new(Instant::now()),
             last_heartbeat: Mutex::new(Instant::now()),
-        });
-        self.open.lock().insert(id, Arc::clone(&upstream));
-        Ok(upstream)
+        }))
     }
 
     /// Closes idle upstreams. Never returns.

@@ -73,10 +73,11 @@ impl Step<'_> {
     /// Creates the record of a new forwarded operation; `None` if the command submits another kind of statement.
     pub(super) fn new_forwarded(&self, command: &Submit) -> Option<Box<Forwarded>> {
         let wanted = command.forwarded.as_deref()?;
-        let keeps_streams = self.registry.feature_level() >= SHARING_LEVEL;
+        let has_new_fields = self.registry.feature_level() >= SHARING_LEVEL;
         Some(Box::new(Forwarded {
             is_finished: false,
-            starts_stream: wanted.starts_stream && keeps_streams,
+            starts_stream: wanted.starts_stream && has_new_fields,
+            leaves_session_unchanged: wanted.leaves_session_unchanged && has_new_fields,
             streaming_query: None,
             ..wanted.clone()
         }))

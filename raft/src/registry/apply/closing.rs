@@ -2,8 +2,8 @@
 
 use libra_proto::events::{SessionEnded, event};
 use libra_proto::registry::{
-    CleanupRecord, CloseSession, FailSession, Mode, RejectionCode, SessionClosed, SessionRecord,
-    SessionState, StatementError, StatementState,
+    CleanupRecord, CloseSession, FailSession, Mode, RejectionCode, SessionClosed, SessionState,
+    StatementError, StatementState,
 };
 use libra_proto::types::{ErrorClass, JobId};
 
@@ -53,6 +53,7 @@ impl Step<'_> {
             self.cancel_one(job);
         }
         if !is_opened {
+            self.end_left_behind(id, "its session was closed", |_| true);
             self.close_now(id);
         }
     }
@@ -153,11 +154,8 @@ impl Step<'_> {
         let Ok(statement) = self.statement(job) else {
             return;
         };
-        let Ok(SessionRecord {
-            incarnation: Some(incarnation),
-            ..
-        }) = self.session(&statement.session_id)
-        else {
+        let session = self.session(&statement.session_id).ok();
+        let Some(incarnation) = session.and_then(|it| statement.incarnation_in(it)) else {
             return;
         };
         let cleanup = CleanupRecord {

@@ -2,6 +2,8 @@
 //!
 //! A registry without endpoints accepts any endpoint that a node names.
 
+use std::collections::BTreeSet;
+
 use libra_proto::events::{EndpointChanged, EndpointRemoved, SessionWasReset, event};
 use libra_proto::registry::{
     EndpointField, EndpointRecord, FailSession, PutEndpoint, Rejection, RejectionCode,
@@ -85,8 +87,11 @@ impl Step<'_> {
         }
         let live = self.registry.live_sessions_at(name);
         let live: Vec<(String, u64)> = live.map(|s| (s.session_id.clone(), s.epoch)).collect();
-        if !live.is_empty() && !command.force {
-            let count = live.len() as u64;
+        let running = self.registry.running_statements();
+        let left_behind = running.filter(|it| it.left_behind_in.is_some() && it.endpoint == name);
+        let moved: BTreeSet<String> = left_behind.map(|it| it.session_id.clone()).collect();
+        let count = (live.len() + moved.len()) as u64;
+        if count > 0 && !command.force {
             return Err(over_limit(RejectionCode::EndpointInUse, name, count));
         }
         self.registry.records.endpoints.remove(name);
@@ -94,12 +99,15 @@ impl Step<'_> {
         self.emit(event::Kind::EndpointRemoved(EndpointRemoved {
             name: name.to_owned(),
         }));
+        let error = format!("its endpoint {name} was removed from the cluster");
+        for id in moved {
+            self.end_left_behind(&id, &error, |it| it.endpoint == name);
+        }
         for (session_id, epoch) in live {
-            let error = format!("its endpoint {name} was removed from the cluster");
             self.fail_session(&FailSession {
                 session_id,
                 epoch,
-                error: Some(ErrorClass::SessionClosed.error(error)),
+                error: Some(ErrorClass::SessionClosed.error(&error)),
                 ..FailSession::default()
             })?;
         }

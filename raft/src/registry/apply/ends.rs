@@ -83,7 +83,7 @@ impl Step<'_> {
         if !may_become(statement, end.state) {
             return;
         }
-        let id = statement.session_id.clone();
+        let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
         self.registry.update_statement(job, |statement| {
             statement.set_state(end.state);
@@ -92,6 +92,7 @@ impl Step<'_> {
             statement.completed_at_ms = now;
             statement.ended_on_node = owner;
             statement.waits_again = false;
+            statement.waits_for_turn = false;
             statement.access = None;
         });
         self.registry
@@ -99,6 +100,9 @@ impl Step<'_> {
         self.statement_changed(job, &id);
         self.session_changed(&id);
         self.emit_end(epoch, job);
+        if has_run_again {
+            self.update_turns();
+        }
     }
 
     pub(super) fn emit_end(&mut self, epoch: u64, job: JobId) {

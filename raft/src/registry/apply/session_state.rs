@@ -8,18 +8,19 @@ use std::collections::BTreeSet;
 use libra_proto::events::{SessionWasReset, event};
 use libra_proto::registry::{
     NoteSessionState, RejectionCode, ResetSession, SessionState, SessionStateChange,
-    SessionStateRecord, StatementRecord, StatementState,
+    SessionStateRecord, StatementRecord,
 };
-use libra_proto::types::{ErrorClass, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
+use libra_proto::types::{ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::ends::End;
+use super::limits::Need;
 use super::sessions::replace_spark_session;
 use super::{Outcome, Step, done};
 use crate::registry::error::reject;
 use crate::registry::lost_state;
-use crate::registry::records::{SHARING_LEVEL, has_intent};
+use crate::registry::records::{SHARING_LEVEL, has_intent, holds_slot, waits_for_slot};
 
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
 const MAX_TOTAL_BYTES: u64 = 256 << 20;
@@ -64,12 +65,32 @@ impl Step<'_> {
     fn put_session_state(&mut self, mut state: SessionStateRecord) {
         self.registry.remove_session_state(&state.session_id);
         let bytes = state.encoded_len() as u64;
-        let total = self.registry.session_state_bytes().saturating_add(bytes);
-        if state.too_large || bytes > MAX_SESSION_STATE_BYTES || total > MAX_TOTAL_BYTES {
+        let has_room = self.has_room_for_state(&state.session_id, bytes);
+        if state.too_large || bytes > MAX_SESSION_STATE_BYTES || !has_room {
             state.too_large = true;
             state.objects.clear();
         }
         self.registry.put_session_state(state);
+    }
+
+    /// Whether a session's state of this size fits into the limit for all sessions, and into its user's share of it.
+    fn has_room_for_state(&self, id: &str, bytes: u64) -> bool {
+        let user = self.session(id).map_or("", |session| &session.user);
+        let need = Need {
+            code: RejectionCode::Unspecified,
+            subject: id,
+            user,
+            limit: MAX_TOTAL_BYTES,
+            taken: self.registry.session_state_bytes(),
+            amount: bytes,
+        };
+        let own = || {
+            let states = self.registry.records.session_states.values();
+            let own =
+                states.filter(|it| self.session(&it.session_id).is_ok_and(|it| it.user == user));
+            own.map(|state| state.encoded_len() as u64).sum()
+        };
+        self.registry.check_limit(&need, false, own).is_ok()
     }
 
     /// Records that a session was opened without a part of its state. Without that part, a statement could use the
@@ -87,7 +108,8 @@ impl Step<'_> {
             lost_state::record_partial_loss(session, reason, now);
         });
         for job in self.active_jobs(id) {
-            let Ok(user) = self.statement(job).map(|it| it.user.clone()) else {
+            let waiting = self.statement(job).ok().filter(|it| waits_for_slot(it));
+            let Some(user) = waiting.map(|it| it.user.clone()) else {
                 continue;
             };
             self.end(job, End::failed(lost_state::refusal(reason, true)));
@@ -110,7 +132,7 @@ impl Step<'_> {
     pub(super) fn continue_session(&mut self, command: &ResetSession) -> Outcome {
         let id = command.session_id.as_str();
         let session = self.session(id)?;
-        if command.only_if_idle && self.registry.is_busy(id) {
+        if command.is_drain && !self.can_leave(command) {
             return Err(reject(RejectionCode::NotIdle, id));
         }
         let (from, epoch) = (session.endpoint.clone(), session.epoch.saturating_add(1));
@@ -136,21 +158,42 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Lets the session's statements continue on the endpoint `to`. A statement that may have changed data ends
-    /// instead, because its outcome is unknown.
+    /// Whether the session can leave a Spark server that works. Each statement that was started there must be left
+    /// behind, or must only read: a write may have reached the server although the command does not list it.
+    fn can_leave(&self, command: &ResetSession) -> bool {
+        let jobs = self.active_jobs(&command.session_id).into_iter();
+        jobs.filter_map(|job| self.statement(job).ok()).all(|it| {
+            waits_for_slot(it)
+                || it.left_behind_in.is_some()
+                || command.left_behind.contains(&it.job)
+                || (only_reads(it) && !has_intent(it))
+        })
+    }
+
+    /// Lets the session's statements continue on the endpoint `to`. If the old server is lost, a statement that may have
+    /// changed data ends instead, because its outcome is unknown.
     pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
+        let session = self.session(&command.session_id);
+        let incarnation = session.ok().and_then(|it| it.incarnation.clone());
         for job in self.active_jobs(&command.session_id) {
             let Ok(statement) = self.statement(job) else {
                 continue;
             };
-            let was_sent = !command.never_sent.contains(&job.0);
-            let runs = statement.state() == StatementState::Running && !statement.waits_again;
+            let runs = !waits_for_slot(statement);
+            if statement.left_behind_in.is_some() {
+                continue;
+            }
+            if runs && command.is_drain && command.left_behind.contains(&job.0) {
+                self.registry.update_statement(job, |statement| {
+                    statement.left_behind_in = incarnation.clone().map(Box::new);
+                });
+                self.statement_changed(job, &command.session_id);
+                continue;
+            }
+            let was_sent = !command.is_drain && !command.never_sent.contains(&job.0);
             if runs && was_sent && !may_run_again(statement) {
                 let moves = statement.endpoint != to;
-                self.end(job, End::failed(ErrorClass::OutcomeUnknown.error(format!(
-                    "the Spark server was lost while the statement ran, so it may or may not have changed data: {}",
-                    command.reason
-                ))));
+                self.end(job, server_lost(&command.reason));
                 if moves {
                     // The old server does not answer, but may still run the statement.
                     self.keep_slot(job);
@@ -166,6 +209,50 @@ impl Step<'_> {
             });
             self.statement_changed(job, &command.session_id);
         }
+        self.update_turns();
+    }
+
+    /// Lets only one statement run again at a time. Otherwise a query that ends its Spark server
+    /// would end the next server too, and the other queries of the first server would lose their only second run. This
+    /// holds for shared servers: an application serves only one session.
+    pub(super) fn update_turns(&mut self) {
+        let is_shared = |it: &StatementRecord| self.registry.endpoint(&it.endpoint).is_some();
+        let repeated = self.registry.running_statements();
+        let repeated: Vec<_> = repeated
+            .filter(|it| it.has_run_again && is_shared(it))
+            .collect();
+        let is_taken = repeated.iter().any(|it| holds_slot(it));
+        let changed = repeated
+            .into_iter()
+            .filter(|it| it.waits_for_turn != (it.waits_again && is_taken));
+        let changed: Vec<_> = changed
+            .map(|it| (JobId(it.job), it.session_id.clone()))
+            .collect();
+        for (job, session) in changed {
+            self.registry
+                .update_statement(job, |it| it.waits_for_turn = !it.waits_for_turn);
+            self.statement_changed(job, &session);
+        }
+    }
+
+    /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns
+    /// whether there were any.
+    pub(super) fn end_left_behind(
+        &mut self,
+        id: &str,
+        reason: &str,
+        is_lost: impl Fn(&StatementRecord) -> bool,
+    ) -> bool {
+        let mut jobs = self.active_jobs(id);
+        jobs.retain(|job| {
+            self.statement(*job)
+                .is_ok_and(|it| it.left_behind_in.is_some() && is_lost(it))
+        });
+        for job in &jobs {
+            self.end(*job, server_lost(reason));
+            self.keep_slot(*job);
+        }
+        !jobs.is_empty()
     }
 
     /// Continues the client sessions that ran in the application of the session `host`. The host's next application
@@ -195,9 +282,18 @@ impl Step<'_> {
     }
 }
 
+fn server_lost(reason: &str) -> End {
+    End::failed(ErrorClass::OutcomeUnknown.error(format!(
+        "the Spark server was lost while the statement ran, so it may or may not have changed data: {reason}"
+    )))
+}
+
 /// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
 fn may_run_again(statement: &StatementRecord) -> bool {
+    only_reads(statement) && !statement.has_run_again && !has_intent(statement)
+}
+
+fn only_reads(statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
-    let only_reads = statement.only_reads || forwarded.is_some_and(|it| it.only_reads);
-    only_reads && !statement.has_run_again && !has_intent(statement)
+    statement.only_reads || forwarded.is_some_and(|it| it.only_reads)
 }

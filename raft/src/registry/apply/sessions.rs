@@ -3,7 +3,7 @@
 use libra_proto::events::{SessionCreated, SessionOpened, SessionWasReset, event};
 use libra_proto::registry::{
     CreateSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode, ResetSession,
-    SessionRecord, SessionReset, SessionState, Settings, StatementState, applied,
+    SessionRecord, SessionReset, SessionState, Settings, StatementRecord, StatementState, applied,
 };
 use libra_proto::types::{ErrorClass, JobId, SessionId};
 
@@ -342,10 +342,18 @@ impl Step<'_> {
         let session = self.session_at(&command.session_id, command.epoch)?;
         let old = command.old_spark_session_id.as_str();
         if session.spark_session_id != old {
-            return if was_reset(session, command) {
+            let unchanged = if was_reset(session, command) {
                 Ok(done(false))
             } else {
                 Err(stale(session))
+            };
+            let ran_there = |it: &StatementRecord| it.spark_session_id == old;
+            let has_ended_some =
+                self.end_left_behind(&command.session_id, &command.reason, ran_there);
+            return if has_ended_some {
+                Ok(done(true))
+            } else {
+                unchanged
             };
         }
         if command.new_spark_session_id.is_empty() || command.new_spark_session_id == old {
@@ -387,6 +395,7 @@ impl Step<'_> {
     /// Ends the statements that ran in the lost Spark session or were accepted for it, and frees their slots.
     pub(super) fn end_with_spark_session(&mut self, command: &ResetSession) {
         let id = &command.session_id;
+        self.end_left_behind(id, &command.reason, |_| true);
         for job in self.active_jobs(id) {
             let Ok(statement) = self.statement(job) else {
                 continue;

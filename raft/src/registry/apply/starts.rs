@@ -46,7 +46,9 @@ impl Step<'_> {
             statement.replicas = replicas;
         });
         self.statement_changed(job, &id);
-        if !waits_again {
+        if waits_again {
+            self.update_turns();
+        } else {
             self.emit_start(job, false);
         }
         true

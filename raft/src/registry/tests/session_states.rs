@@ -3,8 +3,8 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
     ClientSession, ClonedSession, CreateSession, EndpointRecord, Finish, NoteSessionState,
-    OpenSession, PutEndpoint, RejectionCode, ResetSession, SessionObject, SessionState,
-    SessionStateChange, StatementState, Submit,
+    OpenSession, PutEndpoint, RejectionCode, RemoveEndpoint, ResetSession, SessionObject,
+    SessionState, SessionStateChange, StatementState, Submit,
 };
 
 use super::bench::*;
@@ -78,6 +78,17 @@ fn move_to(endpoint: &str) -> ResetSession {
         endpoint: endpoint.to_owned(),
         ..reset
     }
+}
+
+/// Opens the session after its first move.
+fn open_moved(not_restored: &str) -> Kind {
+    Kind::OpenSession(OpenSession {
+        session_id: "a".to_owned(),
+        epoch: 2,
+        incarnation: Some(incarnation("spark-b")),
+        keeps_state: true,
+        not_restored: not_restored.to_owned(),
+    })
 }
 
 fn numbers(bench: &Bench) -> Vec<u64> {
@@ -225,13 +236,7 @@ fn after_a_partial_loss_each_user_is_refused_once() {
         ..change(0, &[], &[])
     }));
     bench.done(Kind::ResetSession(move_to(OTHER)));
-    bench.done(Kind::OpenSession(OpenSession {
-        session_id: "a".to_owned(),
-        epoch: 2,
-        incarnation: Some(incarnation("spark-b")),
-        keeps_state: true,
-        not_restored: "its state was too large to keep".to_owned(),
-    }));
+    bench.done(open_moved("its state was too large to keep"));
     assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET", "it waited");
     let state = bench.registry.session_state(&"a".parse().unwrap());
     assert!(!state.unwrap().too_large, "nothing more can be lost");
@@ -250,13 +255,7 @@ fn a_read_runs_again_only_once() {
     let mut bench = bench();
     bench.done(query("read"));
     bench.done(Kind::ResetSession(move_to(OTHER)));
-    bench.done(Kind::OpenSession(OpenSession {
-        session_id: "a".to_owned(),
-        epoch: 2,
-        incarnation: Some(incarnation("spark-b")),
-        keeps_state: true,
-        ..OpenSession::default()
-    }));
+    bench.done(open_moved(""));
     assert_eq!(bench.jobs(start(&[1])), [1]);
     bench.done(reset("a", 2, "spark-b", "spark-c"));
     assert_eq!(bench.error_class(1), "LIBRA_OUTCOME_UNKNOWN");
@@ -271,18 +270,125 @@ fn a_read_that_waits_again_can_be_cancelled() {
     assert_eq!(bench.state(1), StatementState::Cancelled);
 }
 
+fn drain(left_behind: &[u64]) -> Kind {
+    Kind::ResetSession(ResetSession {
+        is_drain: true,
+        left_behind: left_behind.to_vec(),
+        ..move_to(OTHER)
+    })
+}
+
 #[test]
-fn a_drained_server_keeps_sessions_that_have_work() {
+fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
     let mut bench = bench();
-    bench.done(query("read"));
-    let leave = || {
-        Kind::ResetSession(ResetSession {
-            only_if_idle: true,
-            ..move_to(OTHER)
-        })
-    };
-    assert_eq!(bench.code(leave()), RejectionCode::NotIdle);
-    bench.done(ends(1, StatementState::Succeeded));
-    bench.done(leave());
+    bench.done(submit("a", "write"));
+    bench.done(query("not received"));
+    bench.done(query("queued"));
+    assert_eq!(
+        bench.code(drain(&[])),
+        RejectionCode::NotIdle,
+        "it may write"
+    );
+    bench.done(drain(&[1]));
     assert_eq!(bench.session("a").endpoint, OTHER);
+    assert_eq!(bench.registry.slots_taken(ENDPOINT), 1);
+    assert_eq!(
+        bench.code(remove_first(false)),
+        RejectionCode::EndpointInUse
+    );
+    bench.done(open_moved("a checkpoint"));
+    assert_eq!(
+        bench.state(1),
+        StatementState::Running,
+        "it has all it needs"
+    );
+    bench.done(Kind::Finish(Finish {
+        needs_cleanup: true,
+        ..finish(1, 2, StatementState::Succeeded)
+    }));
+    let kept = bench.registry.kept_slots(ENDPOINT).next().unwrap();
+    assert_eq!(
+        kept.incarnation.as_ref().unwrap().spark_session_id,
+        "spark-a"
+    );
+}
+
+#[test]
+fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
+    let mut bench = bench();
+    bench.done(query("not received"));
+    bench.done(drain(&[]));
+    bench.done(open_moved(""));
+    assert_eq!(bench.jobs(start(&[1])), [1]);
+    let read = bench.statement(1);
+    assert_eq!((read.endpoint.as_str(), read.has_run_again), (OTHER, false));
+}
+
+fn remove_first(force: bool) -> Kind {
+    Kind::RemoveEndpoint(RemoveEndpoint {
+        name: ENDPOINT.to_owned(),
+        force,
+    })
+}
+
+#[test]
+fn a_statement_that_was_left_behind_ends_with_its_own_server_only() {
+    for end in [
+        reset("a", 3, "spark-a", "unused"),
+        remove_first(true),
+        close("a"),
+    ] {
+        let mut bench = bench();
+        bench.done(submit("a", "write"));
+        bench.done(drain(&[1]));
+        bench.done(open_moved(""));
+        bench.done(reset("a", 2, "spark-b", "spark-c"));
+        assert_eq!(bench.state(1), StatementState::Running);
+        bench.done(end);
+        assert_eq!(bench.error_class(1), "LIBRA_OUTCOME_UNKNOWN");
+        assert_eq!(bench.session("a").spark_session_id, "spark-c");
+    }
+}
+
+#[test]
+fn reads_run_again_one_at_a_time() {
+    let mut bench = bench();
+    bench.done(query("first"));
+    bench.done(query("second"));
+    bench.done(query("queued"));
+    bench.done(Kind::ResetSession(move_to(OTHER)));
+    bench.done(open_moved(""));
+    assert_eq!(bench.jobs(start(&[1, 2, 3])), [1, 3]);
+    bench.done(Kind::Finish(finish(3, 2, StatementState::Succeeded)));
+    assert_eq!(bench.registry.demand(OTHER).pools[0].eligible, 0);
+    // The first read ends this server too. The second one still has its turn.
+    bench.done(reset("a", 2, "spark-b", "spark-c"));
+    assert_eq!(bench.error_class(1), "LIBRA_OUTCOME_UNKNOWN");
+    bench.done(open("a", 3, "spark-c"));
+    assert_eq!(bench.jobs(start(&[2])), [2]);
+}
+
+#[test]
+fn one_user_gets_only_a_share_of_the_room_for_states() {
+    let mut bench = bench();
+    let settings = bench.registry.records.settings.as_mut().unwrap();
+    (settings.max_sessions, settings.user_share) = (1_000, 100);
+    let mut large = change(0, &[], &[1]);
+    large.objects[0].value = "x".repeat((4 << 20) - 100);
+    bench.done(note(large));
+    let mut is_kept = |user: &str, n: u32| {
+        let id = format!("{user}-{n}");
+        let Kind::CreateSession(clone) = clone_of("a", &id) else {
+            panic!("no clone");
+        };
+        let user = user.to_owned();
+        bench.done(Kind::CreateSession(CreateSession { user, ..clone }));
+        !bench
+            .registry
+            .session_state(&id.parse().unwrap())
+            .unwrap()
+            .too_large
+    };
+    assert_eq!((0..10).filter(|n| is_kept("greedy", *n)).count(), 6);
+    assert!(is_kept("modest", 0));
 }
