@@ -19,12 +19,13 @@ pub struct SentStatements {
 impl SentStatements {
     /// Updates the set with the statements that are running now. The first call adds all of them; later calls
     /// only remove statements that no longer run.
-    pub fn update(&mut self, running: BTreeSet<JobId>) {
+    pub fn update(&mut self, mut running: Vec<JobId>) {
+        running.sort_unstable();
         if self.is_initialized {
-            self.jobs.retain(|job| running.contains(job));
+            self.jobs.retain(|job| running.binary_search(job).is_ok());
         } else {
             self.is_initialized = true;
-            self.jobs = running;
+            self.jobs.extend(running);
         }
     }
 
@@ -43,7 +44,7 @@ impl SentStatements {
 mod tests {
     use super::*;
 
-    fn jobs(ids: &[u64]) -> BTreeSet<JobId> {
+    fn jobs(ids: &[u64]) -> Vec<JobId> {
         ids.iter().copied().map(JobId).collect()
     }
 

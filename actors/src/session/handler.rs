@@ -93,7 +93,7 @@ fn ours(me: &Me, state: &State) -> Option<SessionView> {
 fn reconcile(me: &Me, state: &mut State) {
     failpoint::hit("session-actor-panic");
     let Some(view) = ours(me, state) else { return };
-    let running = view.running.iter().map(|s| JobId(s.job));
+    let running = view.running.iter().map(|it| JobId(it.job));
     state.sent.update(running.collect());
     match view.session.state() {
         SessionState::Starting => {
@@ -198,13 +198,14 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
     state.stop_watching(|job| view.running.iter().all(|it| it.job != job.0));
     for statement in &view.running {
         let job = JobId(statement.job);
+        let intents = intents_of(statement);
         match state.runners.get(&job) {
+            // A request to stop is never taken back.
+            Some(_) if !intents.any() => {}
             Some(running) => {
-                running.intents.send_if_modified(|now| {
-                    let changed = *now != intents_of(statement);
-                    *now = intents_of(statement);
-                    changed
-                });
+                running
+                    .intents
+                    .send_if_modified(|now| std::mem::replace(now, intents) != intents);
             }
             None => run(me, state, view, Arc::clone(statement)),
         }
@@ -379,12 +380,12 @@ fn reset(me: &Me, state: &mut State, lost: &str, reason: &str) {
         never_sent: state.never_sent.iter().map(|job| job.0).collect(),
         ..ResetSession::default()
     };
-    keeper::propose(
-        state,
-        me,
-        Proposal::Reset,
-        command::Kind::ResetSession(reset),
-    );
+    let what = if is_present {
+        Proposal::Reset
+    } else {
+        Proposal::EarlierLoss
+    };
+    keeper::propose(state, me, what, command::Kind::ResetSession(reset));
 }
 
 fn proposed(me: &Me, state: &mut State, what: Proposal, result: Proposed) {
@@ -419,6 +420,8 @@ fn proposed(me: &Me, state: &mut State, what: Proposal, result: Proposed) {
 fn runner_ended(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, outcome: Outcome) {
     state.runners.remove(&job);
     match outcome {
+        // The registry reports the end as a change. Only a session that is closing also waits for its last runner.
+        Outcome::Ended if !state.runners.is_empty() => {}
         Outcome::Ended | Outcome::NotOurs => reconcile(me, state),
         Outcome::SessionLost { reason, never_sent } => {
             if never_sent {

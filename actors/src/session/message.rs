@@ -64,6 +64,8 @@ pub(crate) enum Proposal {
     /// The URL of Spark's web UI.
     Ui,
     Reset,
+    /// The loss of an earlier Spark session, in which statements were left behind.
+    EarlierLoss,
     Fail,
     Closed,
     CleanupDone(JobId),

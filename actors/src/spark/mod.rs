@@ -42,7 +42,7 @@ pub use error::{SparkError, SparkErrorKind, classify};
 pub use jobs::Jobs;
 pub use libra_proto::spark::get_status_response::operation_status::OperationState;
 pub use observer::CallObserver;
-pub use open::{is_at_least, until_ui_answers};
+pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{GrantRequest, Operations, SparkOperation, TableWait};
 pub use pushed_state::{

@@ -151,8 +151,13 @@ fn is_remembering_spark(incarnation: &Incarnation) -> bool {
         && incarnation.server_side_session_id != incarnation.spark_session_id
 }
 
+/// Whether Spark can be asked for the state of an operation. It can from version 4.2 on.
+pub fn supports_operation_status(incarnation: &Incarnation) -> bool {
+    is_at_least(incarnation, (4, 2))
+}
+
 /// Whether the session's Spark has at least the version `release` (major, minor).
-pub fn is_at_least(incarnation: &Incarnation, release: (u32, u32)) -> bool {
+fn is_at_least(incarnation: &Incarnation, release: (u32, u32)) -> bool {
     major_minor(&incarnation.spark_version).is_some_and(|version| version >= release)
 }
 

@@ -88,15 +88,35 @@ impl SparkSession {
     }
 
     /// Asks the plug-in what has changed in the session since the state `known`. The session must have been opened with
-    /// [`SparkSession::restore_state`]. Set `hand_over` if the session moves to another server. The plug-in then
-    /// refuses further calls from clients, until this method is called again with `hand_over` false.
+    /// [`SparkSession::restore_state`].
     ///
     /// # Errors
     /// When Spark gives no answer in time, or no longer has the session.
     pub async fn state_changes(
         &self,
         known: Option<&SessionStateRecord>,
-        hand_over: bool,
+    ) -> Result<SessionStateChange, SparkError> {
+        self.ask_for_changes(known, None).await
+    }
+
+    /// Like [`SparkSession::state_changes`], for a session that moves to another server. If `moves` is true, the plug-in
+    /// first begins to refuse new statements and settings of the session, for 30 s. If it is false, the move has failed,
+    /// and the refusals end.
+    ///
+    /// # Errors
+    /// As [`SparkSession::state_changes`].
+    pub async fn hand_over(
+        &self,
+        known: Option<&SessionStateRecord>,
+        moves: bool,
+    ) -> Result<SessionStateChange, SparkError> {
+        self.ask_for_changes(known, Some(moves)).await
+    }
+
+    async fn ask_for_changes(
+        &self,
+        known: Option<&SessionStateRecord>,
+        hand_over: Option<bool>,
     ) -> Result<SessionStateChange, SparkError> {
         let since = known.filter(|known| !known.too_large);
         let since = since.map_or(0, |known| known.last);

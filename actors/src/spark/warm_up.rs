@@ -39,7 +39,7 @@ impl Client {
         run(&session, &QUERIES).await?;
         let mut state = None;
         if has_plugin {
-            let changes = session.state_changes(None, false).await?;
+            let changes = session.state_changes(None).await?;
             state = Some(SessionStateRecord {
                 last: changes.last,
                 objects: changes.objects.iter().flat_map(copies).collect(),

@@ -115,7 +115,7 @@ impl Runner {
         let Some(view) = view.filter(|view| view.session.keeps_state) else {
             return Ok(None);
         };
-        let changes = self.spark.state_changes(view.state.as_deref(), false);
+        let changes = self.spark.state_changes(view.state.as_deref());
         let changes = changes.await.map_err(|error| error.error.message);
         if let Err(reason) = &changes {
             tracing::debug!(job_id = %self.job(), reason, "the state of the session is unknown");

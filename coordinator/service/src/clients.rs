@@ -454,7 +454,9 @@ impl Service {
         reason: String,
     ) {
         let session = self.client_session(id);
-        let Some(session) = session.filter(|session| session.keeps_state) else {
+        // A reset that names an earlier Spark session would end the statements that were left behind there.
+        let is_there = |it: &SessionRecord| it.spark_session_id == lost.spark_session_id;
+        let Some(session) = session.filter(|it| it.keeps_state && is_there(it)) else {
             return;
         };
         let reset = ResetSession {

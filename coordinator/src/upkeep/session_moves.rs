@@ -13,6 +13,7 @@ use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort, SessionView};
 use libra_actors::spark::{
     Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
+    supports_operation_status,
 };
 use libra_proto::registry::{
     Incarnation, NoteSessionState, ResetSession, SessionState, StatementRecord, command,
@@ -192,8 +193,10 @@ impl Servers {
         };
         let views = self.all_sessions(endpoint);
         let can_move = |view: &&SessionView| {
+            let incarnation = view.session.incarnation.as_ref();
+            let can_ask = incarnation.is_some_and(supports_operation_status);
             losses(&view.session, view.state.as_deref()).is_empty()
-                && running_here(view).all(|it| self.can_be_left_behind(it))
+                && running_here(view).all(|it| can_ask && self.can_be_left_behind(it))
         };
         for view in views.iter().filter(can_move) {
             if let Some(incarnation) = &view.session.incarnation {
@@ -238,7 +241,7 @@ impl Servers {
             // The statements need the old Spark session. Spark closes it when it has been idle for long.
             Some(false) => Ok(()),
             None => spark
-                .state_changes(view.state.as_deref(), false)
+                .hand_over(view.state.as_deref(), false)
                 .await
                 .map(drop),
         };
@@ -296,7 +299,7 @@ impl Servers {
 
     /// Records the session's latest state changes, and tells its server to refuse further calls for the session.
     async fn take_last_state(&self, view: &SessionView, spark: &SparkSession) -> bool {
-        let changes = spark.state_changes(view.state.as_deref(), true).await;
+        let changes = spark.hand_over(view.state.as_deref(), true).await;
         let Ok(change) = changes else {
             return false;
         };

@@ -68,6 +68,10 @@ impl Registry {
     }
 
     fn entry_state(&self, job: JobId, statement: &StatementRecord) -> EntryState {
+        if statement.waits_for_turn {
+            // It is out of the queue until then, so that it does not block the statements behind it.
+            return EntryState::Ended;
+        }
         if waits_for_slot(statement) {
             return EntryState::Waiting {
                 open: self.lets_start(statement),

@@ -2,13 +2,17 @@
 
 mod submission_server;
 
+use std::fs;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_tests::batches::{Program, ended, missing_line, running, submit};
-use libra_tests::harness::{Api, Cluster, Standalone, until};
-use reqwest::Method;
+use libra_tests::harness::{Api, Cluster, Libra, SparkServer, Standalone, Submit, until};
+use reqwest::{Body, Method};
 use submission_server::ForgetfulServer;
 
 /// Long, because several JVMs start for each batch.
@@ -31,6 +35,11 @@ def read_file(_):
     print('a task reads', open(SparkFiles.get('data.txt')).read(), file=sys.stderr, flush=True)
 
 spark.sparkContext.parallelize([1], 1).foreach(read_file)
+assert open(SparkFiles.get('archive.zip') + '/archive.txt').read() == 'archive'
+classes = spark._jvm.Thread.currentThread().getContextClassLoader()
+assert classes.getResource('library.txt') and classes.getResource('package.txt')
+if len(sys.argv) == 2:
+    spark.range(2).write.mode('append').parquet(spark.conf.get('spark.job.table'))
 user = spark.sql('SELECT current_user()').first()[0]
 print(helper.greet(sys.argv[1]), rows, 'rows for', user)
 if len(sys.argv) > 2:
@@ -41,7 +50,29 @@ def greet(name):
     return 'hello ' + name
 ";
 
-async fn upload(api: &Api, name: &str, content: &'static str) -> Result<()> {
+/// A jar, which is also a ZIP archive, with one file: `NAME.txt` contains the name.
+fn jar(name: &str) -> Result<Vec<u8>> {
+    let folder = tempfile::tempdir()?;
+    let file = format!("{name}.txt");
+    fs::write(folder.path().join(&file), name)?;
+    let mut command = Command::new("jar");
+    let created = command.args(["cf", "jar", &file]).current_dir(&folder);
+    ensure!(created.status()?.success(), "no jar");
+    Ok(fs::read(folder.path().join("jar"))?)
+}
+
+/// Puts `org.example:package:1.0` into Ivy's local repository in this folder.
+fn publish_package(ivy: &Path) -> Result<()> {
+    let module = r#"<ivy-module version="2.0"><info organisation="org.example" module="package" revision="1.0"/></ivy-module>"#;
+    let folder = ivy.join("local/org.example/package/1.0");
+    for part in ["ivys", "jars"] {
+        fs::create_dir_all(folder.join(part))?;
+    }
+    fs::write(folder.join("ivys/ivy.xml"), module)?;
+    Ok(fs::write(folder.join("jars/package.jar"), jar("package")?)?)
+}
+
+async fn upload(api: &Api, name: &str, content: impl Into<Body>) -> Result<()> {
     let request = api.request(Method::PUT, &format!("files/{name}"));
     api.send(request.body(content)).await?.expect(&[200, 201])?;
     Ok(())
@@ -54,12 +85,40 @@ async fn log(api: &Api, batch: &Batch) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
-    let spark = Standalone::start(8, 8).await?;
+    // This server keeps lists of files, so it must learn what the batch writes.
+    let reader = SparkServer::builder().with_plugin();
+    let reader = reader.conf("spark.libra.allWritersUsePlugin", "true");
+    let (spark, reader) = try_join(Standalone::start(8, 8), reader.start()).await?;
+    let reader = (Libra::on(&reader.endpoint()).start().await?, reader);
+    let read = async |sql: &str| {
+        let statement = Submit::sql(sql);
+        let statement = reader.0.api.run("default", &statement, TIME_LIMIT).await?;
+        ensure!(statement.error.is_none(), "{statement:?}");
+        Ok(statement)
+    };
+    let folder = tempfile::tempdir()?;
+    let table = folder.path().join("numbers").display().to_string();
+    read(&format!(
+        "CREATE TABLE numbers USING parquet LOCATION '{table}' AS SELECT id FROM range(1)"
+    ))
+    .await?;
+    let count = "SELECT count(*) FROM numbers";
+    ensure!(read(count).await?.rows() == [[1]]);
+
     let cluster = spark
         .configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(1))
         .start()
         .await?;
     let api = cluster.api(1)?;
+    publish_package(folder.path())?;
+    let conf = [
+        ("spark.job.table", table.as_str()),
+        ("spark.jars.ivy", &folder.path().display().to_string()),
+        ("spark.jars.packages", "org.example:package:1.0"),
+    ]
+    .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    upload(api, "library.jar", jar("library")?).await?;
+    upload(api, "archive.zip", jar("archive")?).await?;
     upload(api, "job.py", JOB).await?;
     upload(api, "helper.py", HELPER).await?;
     upload(api, "data.txt", "the data").await?;
@@ -67,6 +126,9 @@ async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
         file: "libra:job.py".to_owned(),
         py_files: vec!["libra:helper.py".to_owned()],
         files: vec!["libra:data.txt".to_owned()],
+        jars: vec!["libra:library.jar".to_owned()],
+        archives: vec!["libra:archive.zip".to_owned()],
+        conf: conf.clone().into(),
         args: args.iter().map(|it| (*it).to_owned()).collect(),
         ..SubmitBatchRequest::default()
     };
@@ -86,6 +148,7 @@ async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
         "{good:?}"
     );
     ensure!(good.usage.tasks >= 2, "{good:?}");
+    ensure!(read(count).await?.rows() == [[3]], "the table is stale");
 
     let bad = ended(api, &bad.batch_id, TIME_LIMIT).await?;
     let error = bad.error.clone().context("no error")?.message;
@@ -112,7 +175,10 @@ async fn long_real_programs_run_once_whoever_is_killed() -> Result<()> {
         .await?;
     let api = cluster.api(1)?.clone();
     // The driver of the first batch is submitted twice.
-    let first = submit(&api, &program.batch("first", LINES, 0)).await?;
+    let mut first = program.batch("first", LINES, 0);
+    upload(&api, "once.jar", fs::read(&first.file)?).await?;
+    first.file = "libra:once.jar".to_owned();
+    let first = submit(&api, &first).await?;
     let first = ended(&api, &first.batch_id, TIME_LIMIT).await?;
     ensure!(
         first.state == BatchState::Succeeded && server.forgotten() == 1,

@@ -35,7 +35,8 @@ async fn kill_servers(losses: usize) -> Result<()> {
         spark.conf("spark.sql.warehouse.dir", &tables).start()
     };
     let (mut used, mut other) = try_join(spark(), spark()).await?;
-    let node = Libra::on(&used.endpoint()).start().await?;
+    let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 4);
+    let node = node.start().await?;
 
     let mut command = pyspark()?;
     command.args([SCRIPT, node.api.base()]);

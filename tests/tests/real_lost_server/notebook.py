@@ -179,9 +179,9 @@ def stays():
         return [loss["what"] for session in json.load(answer)["sessions"] for loss in session["stays"]]
 
 
-def running():
-    """The number of statements that run in Spark."""
-    with urllib.request.urlopen(f"{REST}/api/v1/statements?state=running") as answer:
+def count(state):
+    """The number of statements in this state."""
+    with urllib.request.urlopen(f"{REST}/api/v1/statements?state={state}") as answer:
         return len(json.load(answer)["statements"])
 
 
@@ -202,14 +202,18 @@ def work_during_drain():
         lambda: spark.sql(gated).write.parquet(str(FOLDER / "gated")),
     ]
     old = endpoints()
-    with concurrent.futures.ThreadPoolExecutor(len(statements)) as pool:
+    with concurrent.futures.ThreadPoolExecutor(len(statements) + 1) as pool:
         results = [pool.submit(statement) for statement in statements]
-        while running() < len(statements):
+        while count("running") < len(statements):
+            time.sleep(0.05)
+        # All slots of the old server are taken now.
+        queued = pool.submit(spark.table("even").count)
+        while not count("queued"):
             time.sleep(0.05)
         print("busy", flush=True)
         while endpoints() & old:
             time.sleep(0.05)
-        assert rest("SELECT count(*) FROM even") == "5" and spark.table("even").count() == 5
+        assert rest("SELECT count(*) FROM even") == "5" and queued.result() == 5
         assert not any(result.done() for result in results), results
         gate.touch()
         assert [result.result() for result in results] == ["7", "7", "7", None]
@@ -228,7 +232,7 @@ for loss in range(1, LOSSES + 1):
     threads = [threading.Thread(target=run) for run in (read_slowly, read_carefully, write_slowly)]
     for thread in threads:
         thread.start()
-    while running() < len(threads):
+    while count("running") < len(threads):
         time.sleep(0.05)
     print("ready", flush=True)
     while not (FOLDER / str(loss)).exists():

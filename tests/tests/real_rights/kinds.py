@@ -14,6 +14,7 @@ import traceback
 import zipfile
 from pathlib import Path
 
+from pyspark.ml.feature import Binarizer
 from pyspark.sql.functions import udf, udtf
 from users import DENIED, session, through_all_ports
 
@@ -122,6 +123,14 @@ def write_database(session):
     frame(session).write.mode("append").jdbc(DATABASE, "stored")
 
 
+def save_model(session):
+    Binarizer().write().session(session).overwrite().save(f"{FILES}/model")
+
+
+def load_model(session):
+    return Binarizer.read().session(session).load(f"{FILES}/model")
+
+
 # What it is, a statement or a function, and the grants that allow it.
 KINDS = [
     ("a table", "SELECT * FROM sales.orders", ORDERS),
@@ -202,6 +211,8 @@ KINDS = [
         PATH,
     ),
     ("a temporary view of files", f"CREATE OR REPLACE TEMPORARY VIEW f USING parquet OPTIONS (path '{FILES}/rows')", PATH),
+    ("a model to save", save_model, PATH),
+    ("a model to load", load_model, PATH),
     ("a table of a database", "SELECT * FROM sales.remote", ["SELECT ON sales.remote"]),
     ("a database", read_database, [f"PATH ON '{DATABASE}'"]),
     ("a database to write", write_database, [f"PATH ON '{DATABASE}'"]),
@@ -347,6 +358,15 @@ def lists(bob):
     return None
 
 
+def iceberg_schemas(bob):
+    """What is wrong with the list of a schema, and with a table that changes its schema."""
+    if [row for row in bob.sql("SHOW TABLES IN ice.sales").collect() if not row.isTemporary]:
+        return "Bob sees tables"
+    USERS["admin"][0]("GRANT OWN ON ice.sales.orders TO bob")
+    error = refusal(bob.sql, "ALTER TABLE ice.sales.orders RENAME TO ice.other.orders")
+    return None if error and "ice.other" in error else f"Bob moves a table into another schema: {error}"
+
+
 def settings(bob):
     """What is wrong with the settings that give the names of tables their meaning."""
     key = "spark.sql.catalog.other"
@@ -374,6 +394,8 @@ def main():
     if IS_SPARK:
         connect = USERS["bob"][1]
         wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
+    else:
+        wrong.append(iceberg_schemas(bob))
     wrong = [error for error in wrong if error]
     print("\n".join(wrong))
     print(f"{len(kinds)} kinds, {len(wrong)} wrong")

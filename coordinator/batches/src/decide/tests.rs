@@ -1,4 +1,4 @@
-use libra_proto::registry::BatchDriver;
+use libra_proto::registry::{BatchDriver, BatchProgram};
 
 use super::*;
 
@@ -153,4 +153,22 @@ fn drivers_leave_room_for_an_executor() {
     ] {
         assert_eq!(max_drivers(machines, largest), expected, "{machines:?}");
     }
+}
+
+#[test]
+fn the_memory_of_a_batch_counts_before_that_of_the_operator() {
+    let memory = |size: &str| BTreeMap::from([(MEMORY[1].to_owned(), size.to_owned())]);
+    let large = BatchRecord {
+        program: Some(BatchProgram {
+            conf: memory("4g"),
+            ..BatchProgram::default()
+        }),
+        ..BatchRecord::default()
+    };
+    let usual = BatchRecord::default();
+    let fit =
+        |batches: &[&BatchRecord]| leaves_room(&[8_192], batches, [&memory("2g"), &memory("8g")]);
+    assert!(fit(&[&usual; 3]));
+    assert!(!fit(&[&usual; 4]));
+    assert!(!fit(&[&usual, &large]));
 }

@@ -317,7 +317,7 @@ impl Connect {
             return Ok(again.await);
         }
         let is_here = self.service.has_client_here(&record);
-        if self.operations.has_plan(job) && !record.state().has_ended() {
+        if self.operations.has_plan(job, &call.upstream) && !record.state().has_ended() {
             let stream = self
                 .operations
                 .open_stream(&record, Arc::clone(&call.upstream), None);

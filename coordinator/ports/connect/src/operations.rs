@@ -70,6 +70,8 @@ struct ConnectedOperation {
     generation: u64,
     /// The ExecutePlan request, until it is sent to Spark.
     plan: Option<Plan>,
+    /// The Spark session whose ids are in `plan`.
+    plan_session_id: String,
     /// A future that runs the query again after its Spark server was lost. It is kept here until the client reattaches.
     query: Option<BoxFuture<'static, http::Response<Body>>>,
 }
@@ -123,7 +125,12 @@ impl Operations {
         let operation = all.entry(job).or_default();
         operation.streams += 1;
         operation.generation += 1;
-        operation.plan = plan.or(operation.plan.take());
+        if plan.is_some() {
+            operation.plan = plan;
+            operation
+                .plan_session_id
+                .clone_from(&upstream.incarnation.spark_session_id);
+        }
         OperationStream {
             operations: self.clone(),
             record: Arc::clone(record),
@@ -182,13 +189,13 @@ impl Operations {
         self.0.connected.lock().get_mut(&job)?.plan.take()
     }
 
-    /// Whether this node has the operation's plan, and has not sent it yet.
-    pub(super) fn has_plan(&self, job: JobId) -> bool {
-        self.0
-            .connected
-            .lock()
-            .get(&job)
-            .is_some_and(|it| it.plan.is_some())
+    /// Whether this node has the operation's plan for this upstream, and has not sent it yet. After a move, the client
+    /// must send the plan again.
+    pub(super) fn has_plan(&self, job: JobId, upstream: &Upstream) -> bool {
+        let connected = self.0.connected.lock();
+        connected.get(&job).is_some_and(|it| {
+            it.plan.is_some() && it.plan_session_id == upstream.incarnation.spark_session_id
+        })
     }
 
     /// Removes a response stream. If the client does not reattach, it is reported to the registry as disconnected.
@@ -293,7 +300,7 @@ impl OperationStream {
             let changes = if may_change_session {
                 let known = service.session_state(&upstream.id);
                 let spark = upstream.client.session(&upstream.incarnation);
-                let changes = spark.state_changes(known.as_deref(), false);
+                let changes = spark.state_changes(known.as_deref());
                 changes.await.map(Some)
             } else {
                 Ok(None)

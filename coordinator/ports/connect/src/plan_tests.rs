@@ -67,6 +67,27 @@ fn the_text_is_found_wherever_clients_write_it() {
 }
 
 #[test]
+fn queries_and_writes_leave_their_session_unchanged() {
+    let command: &[u32] = &[PLAN, COMMAND, SQL_COMMAND, 1];
+    let cases: [(&[u32], &str, bool); 6] = [
+        (&[PLAN, ROOT, RANGE], "", true),
+        (&[PLAN, COMMAND, 2, 1, RANGE], "", true),
+        (command, "INSERT INTO t VALUES (1)", true),
+        (command, "SET a = 1", false),
+        (&[PLAN, ROOT, SQL, 1], "USE sales", false),
+        // CreateDataFrameView.
+        (&[PLAN, COMMAND, 3, 1, SQL, 1], "SELECT 1", false),
+    ];
+    for (numbers, text, expected) in cases {
+        let execution = read(numbers, text.as_bytes());
+        assert_eq!(
+            execution.leaves_session_unchanged, expected,
+            "{numbers:?} {text}"
+        );
+    }
+}
+
+#[test]
 fn a_plan_without_text_is_called_by_its_operations() {
     let long = "Filter of Filter of Filter of Filter of Filter of …";
     let cases: [(&[u32], _); 8] = [

@@ -109,7 +109,7 @@ impl Connect {
         }
         let known = self.service.session_state(&upstream.id);
         let spark = upstream.client.session(&upstream.incarnation);
-        let changes = spark.state_changes(known.as_deref(), false).await;
+        let changes = spark.state_changes(known.as_deref()).await;
         let changes = changes.map_err(|error| Status::unavailable(error.to_string()))?;
         if known.is_none_or(|known| known.last < changes.last) {
             self.service.note_session_state(&upstream.id, changes).await;

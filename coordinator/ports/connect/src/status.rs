@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
+use libra_proto::types::ErrorClass;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -47,9 +48,13 @@ pub(super) fn no_uuid(session_id: &str) -> Status {
     )
 }
 
-/// The error of an operation that ended before it was sent to Spark.
+/// The error of an operation that has ended, and that the session's Spark server does not know.
 pub(super) fn ended(record: &StatementRecord) -> Status {
     match &record.error {
+        // The client must not take a write for cancelled, and run it again.
+        None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
+            "the operation has succeeded, but its responses are on a Spark server that the session has left",
+        )),
         Some(error) if record.state() != StatementState::Cancelled => of_spark(error),
         _ => of_spark(&StatementError {
             error_class: "OPERATION_CANCELED".to_owned(),

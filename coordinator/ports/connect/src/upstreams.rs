@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, is_at_least};
+use libra_actors::spark::{Client, ClientOptions, supports_operation_status};
 use libra_front::Failure;
 use libra_proto::registry::{Incarnation, SessionRecord, SessionState, StatementRecord};
 use libra_proto::types::SessionId;
@@ -25,8 +25,6 @@ const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 /// Maximum number of analyses that one session runs at the same time. Analyses do not need slots.
 const MAX_CONCURRENT_ANALYSES: usize = 16;
-/// The first Spark version that reports how an operation has ended.
-const MIN_VERSION_WITH_OPERATION_STATUS: (u32, u32) = (4, 2);
 
 /// A client's Spark session, and the connection to its Spark server.
 pub(super) struct Upstream {
@@ -124,7 +122,7 @@ impl Upstreams {
     ) -> Result<Arc<Upstream>, Failure> {
         let id = client_session_id(caller.user(), &ids.session_id);
         let id = id.ok_or_else(|| status::no_uuid(&ids.session_id))?;
-        if let Some(earlier) = self.session_before_move(&id, ids) {
+        if let Some(earlier) = self.session_before_move(&id, method, ids) {
             return self.connect(id, &earlier, &ids.session_id);
         }
         let open = self.open.lock().get(&id).cloned();
@@ -153,13 +151,21 @@ impl Upstreams {
         Ok(upstream)
     }
 
-    /// The session as it was on a drained server, if the call is about an operation that still runs there.
-    fn session_before_move(&self, id: &SessionId, ids: &RequestIds) -> Option<SessionRecord> {
+    /// The session as it was on a drained server, if the call is about an operation that was left behind there.
+    fn session_before_move(
+        &self,
+        id: &SessionId,
+        method: Method,
+        ids: &RequestIds,
+    ) -> Option<SessionRecord> {
         let statement = self
             .service
             .client_operation(id, ids.operation_id.as_deref()?)?;
-        let incarnation = statement.left_behind_in.as_deref();
-        let incarnation = incarnation.filter(|_| !statement.state().has_ended())?;
+        let incarnation = statement.left_behind_in.as_deref()?;
+        // The server may be stopped once the operation has ended, and clients repeat a release that fails.
+        if method == Method::ReleaseExecute && statement.state().has_ended() {
+            return None;
+        }
         Some(SessionRecord {
             endpoint: statement.endpoint.clone(),
             incarnation: Some(incarnation.clone()),
@@ -197,7 +203,7 @@ impl Upstreams {
             user: record.user.clone(),
             client,
             analyses: Semaphore::new(MAX_CONCURRENT_ANALYSES),
-            supports_operation_status: is_at_least(&incarnation, MIN_VERSION_WITH_OPERATION_STATUS),
+            supports_operation_status: supports_operation_status(&incarnation),
             incarnation,
             last_used: Mutex::new(Instant::now()),
             last_heartbeat: Mutex::new(Instant::now()),

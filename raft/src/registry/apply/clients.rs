@@ -67,6 +67,7 @@ impl Step<'_> {
             return Ok(done(false));
         }
         self.put_forwarded(job, forwarded);
+        self.update_turns();
         Ok(done(true))
     }
 

@@ -6,6 +6,7 @@ use libra_proto::registry::{
     OpenSession, PutEndpoint, RejectionCode, RemoveEndpoint, ResetSession, SessionObject,
     SessionState, SessionStateChange, StatementState, Submit,
 };
+use libra_proto::types::{EntryState, JobId};
 
 use super::bench::*;
 use super::nodes_bench::raise;
@@ -199,10 +200,7 @@ fn a_lost_server_takes_nothing_with_it_but_the_outcome_of_writes() {
     assert_eq!((session.lost_state, session.untold_reset_ms), (None, 0));
     assert_eq!(numbers(&bench), [1]);
     assert_eq!(bench.error_class(2), "LIBRA_OUTCOME_UNKNOWN");
-    assert!(
-        bench.registry.keeps_slot(libra_proto::types::JobId(2)),
-        "it may still run"
-    );
+    assert!(bench.registry.keeps_slot(JobId(2)), "it may still run");
     // Clients do not see the read go back to the queue.
     let read = bench.statement(1).clone();
     assert_eq!(
@@ -361,6 +359,8 @@ fn reads_run_again_one_at_a_time() {
     assert_eq!(bench.jobs(start(&[1, 2, 3])), [1, 3]);
     bench.done(Kind::Finish(finish(3, 2, StatementState::Succeeded)));
     assert_eq!(bench.registry.demand(OTHER).pools[0].eligible, 0);
+    let second = bench.registry.queue_entry(JobId(2)).unwrap();
+    assert_eq!(second.state, EntryState::Ended, "it blocks nobody");
     // The first read ends this server too. The second one still has its turn.
     bench.done(reset("a", 2, "spark-b", "spark-c"));
     assert_eq!(bench.error_class(1), "LIBRA_OUTCOME_UNKNOWN");

@@ -145,8 +145,7 @@ public final class PoolInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        Safeguards.install();
-        if (Grants.present().bind(caller) && !Safeguards.areInstalled()) {
+        if (!Safeguards.install() && Grants.present().bind(caller)) {
           call.close(Status.FAILED_PRECONDITION.withDescription("Libra's rules are not in Spark yet"), new Metadata());
           return;
         }

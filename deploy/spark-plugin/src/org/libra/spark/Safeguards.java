@@ -52,37 +52,38 @@ final class Safeguards {
     return sharesCatalog;
   }
 
-  /** Whether the rules are in Spark. Without them nobody's rights can be checked. */
-  static boolean areInstalled() {
-    return last != null;
-  }
-
   /**
    * Installs everything, once for each server. To be called before a request can make a session: the sessions of
    * clients take over the settings of the SparkContext, and the rules of the first session.
+   *
+   * @return whether the rules are in Spark. Without them nobody's rights can be checked
    */
-  static synchronized void install() {
+  static synchronized boolean install() {
     Option<SparkSession> first = SparkSession.getDefaultSession();
-    if (first.isEmpty() || first.get().extensions() == last) {
-      return;
+    if (first.isDefined() && first.get().extensions() != last) {
+      installForServer(first.get().extensions(), first.get().sparkContext());
+      // Only now, so that a failure above does not count as an installation.
+      last = first.get().extensions();
     }
-    last = first.get().extensions();
-    SparkContext context = first.get().sparkContext();
+    return first.isDefined();
+  }
+
+  private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     Operations.count(context);
     Profiles.collect(context);
-    last.injectParser((session, parser) -> GrantStatements.addTo(parser, (SparkSession) session));
-    last.injectCheckRule(
+    extensions.injectParser((session, parser) -> GrantStatements.addTo(parser, (SparkSession) session));
+    extensions.injectCheckRule(
         session ->
             plan -> {
               RightsCheck.afterAnalysis(plan, (SparkSession) session);
               return BoxedUnit.UNIT;
             });
-    last.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
-    last.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
-    last.injectPostHocResolutionRule(session -> new VisibleTables((SparkSession) session));
-    last.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
-    shareTables(last);
+    extensions.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
+    extensions.injectPostHocResolutionRule(session -> new VisibleTables((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
+    shareTables(extensions);
   }
 
   /** Installs what the program of a batch needs. It works for one user, but its tables are those of everybody. */

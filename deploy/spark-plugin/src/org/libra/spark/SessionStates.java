@@ -2,8 +2,8 @@ package org.libra.spark;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
@@ -26,8 +26,13 @@ final class SessionStates {
   private static final Logger LOG = LoggerFactory.getLogger(SessionStates.class);
   /** By session. {@link #open} removes those that Spark has closed. */
   private static final Map<SessionHolder, SessionState> STATES = new ConcurrentHashMap<>();
-  /** The sessions that move to another server. */
-  private static final Set<SessionState> HANDED_OVER = ConcurrentHashMap.newKeySet();
+  /** The sessions that move to another server, each with the start of its move by {@link System#nanoTime}. */
+  private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
+  /**
+   * How long the calls of such a session are refused. By then all coordinators know of the move, or the move has failed.
+   * Libra then needs the session again, to stop the statements that it has left here.
+   */
+  private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private SessionStates() {}
 
@@ -57,7 +62,7 @@ final class SessionStates {
       return "";
     }
     STATES.keySet().removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
-    HANDED_OVER.retainAll(STATES.values());
+    HANDED_OVER.keySet().retainAll(STATES.values());
     try {
       return STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request).toString();
     } catch (RuntimeException error) {
@@ -68,7 +73,8 @@ final class SessionStates {
   }
 
   /**
-   * With {@code handOver}, the session moves to another server: this one refuses further calls.
+   * If {@code handOver} is true, the session moves to another server: this one refuses further calls. If it is false, the
+   * move has failed.
    *
    * <p>What has changed after the entry {@code since}: the new entries, the numbers of the older ones that still count, and
    * the number of the last change.
@@ -79,8 +85,8 @@ final class SessionStates {
       return "";
     }
     if (request.path("handOver").asBoolean()) {
-      HANDED_OVER.add(state);
-    } else {
+      HANDED_OVER.put(state, System.nanoTime());
+    } else if (request.hasNonNull("handOver")) {
       HANDED_OVER.remove(state);
     }
     return state.changes(request.path("since").asLong()).toString();
@@ -112,10 +118,11 @@ final class SessionStates {
     } else if (message instanceof ReleaseSessionRequest request) {
       SessionState ended = state(request.getUserContext().getUserId(), request.getSessionId());
       // A session that moves to another server keeps its uploads.
-      if (ended != null && !HANDED_OVER.contains(ended)) {
+      if (ended != null && !HANDED_OVER.containsKey(ended)) {
         ended.end();
       }
     }
-    return state != null && HANDED_OVER.contains(state);
+    Long since = state == null ? null : HANDED_OVER.get(state);
+    return since != null && System.nanoTime() - since < REFUSAL_NANOS;
   }
 }

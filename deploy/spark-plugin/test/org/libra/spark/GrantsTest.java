@@ -111,10 +111,22 @@ class GrantsTest {
         .getCompressedOperationBuilder()
         .setOpType(Plan.CompressedOperation.OpType.OP_TYPE_RELATION)
         .setData(ByteString.copyFrom(Zstd.compress(relation.build().toByteArray())));
-    List<Need> needs = RightsCheck.needs(request.build(), Caller.NOBODY);
-    assertEquals(List.of(Right.CODE), needs.stream().map(Need::right).toList());
+    assertEquals(List.of(Right.CODE), rights(request));
     request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery("SELECT 1");
-    assertEquals(List.of(), RightsCheck.needs(request.build(), Caller.NOBODY));
+    assertEquals(List.of(), rights(request));
+  }
+
+  @Test
+  void pipelinesAndListenersNeedRights() {
+    ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder();
+    request.getPlanBuilder().getCommandBuilder().getPipelineCommandBuilder().getCreateDataflowGraphBuilder();
+    assertEquals(List.of(Right.OWN), rights(request));
+    request.getPlanBuilder().getCommandBuilder().getStreamingQueryManagerCommandBuilder().getAddListenerBuilder();
+    assertEquals(List.of(Right.CODE), rights(request));
+  }
+
+  private static List<Right> rights(ExecutePlanRequest.Builder request) {
+    return RightsCheck.needs(request.build(), Caller.NOBODY).stream().map(Need::right).toList();
   }
 
   @Test
