@@ -16,6 +16,7 @@ import sys
 import tempfile
 import threading
 import time
+import traceback
 import urllib.request
 
 # The builder of normal PySpark sessions sets this, too.
@@ -41,6 +42,15 @@ SQL = [
     ("CREATE TEMPORARY VIEW changed AS SELECT 1", "SELECT count(*) FROM changed", 1),
     ("ALTER VIEW changed AS SELECT 2", "SELECT * FROM changed", 2),
 ]
+
+
+def end_at_once(*error):
+    """After an error, threads of the clients would keep this process alive."""
+    traceback.print_exception(*error)
+    os._exit(1)
+
+
+sys.excepthook = end_at_once
 
 
 def rest(sql):
@@ -219,7 +229,8 @@ def work_during_drain():
         assert [result.result() for result in results] == ["7", "7", "7", None]
     assert (FOLDER / "runs").read_text().count("ran") == len(statements)
     assert spark.read.parquet(str(FOLDER / "gated")).count() == 1
-    assert "TABLE_OR_VIEW_NOT_FOUND" in error_of(spark.table("dropped").count)
+    error = error_of(spark.table("dropped").count)
+    assert "TABLE_OR_VIEW_NOT_FOUND" in error, error
 
 
 spark.range(1).createTempView("dropped")

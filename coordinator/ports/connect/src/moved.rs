@@ -122,6 +122,11 @@ impl HttpBody for RenamedBody {
             }
         }
     }
+
+    /// Spark sends most errors as headers without a body. Clients see such an error only if the headers end the stream.
+    fn is_end_stream(&self) -> bool {
+        self.ready.is_empty() && self.rest.is_empty() && self.body.is_end_stream()
+    }
 }
 
 #[cfg(test)]
@@ -153,5 +158,6 @@ mod tests {
             );
         }
         assert!(ReplacedId::new(spark, spark).is_none());
+        assert!(RenamedBody::new(Body::empty(), vec![other]).is_end_stream());
     }
 }
