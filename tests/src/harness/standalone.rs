@@ -119,8 +119,8 @@ impl Standalone {
         Self::start_with(Some((cores, memory)), Some(classes)).await
     }
 
-    /// Makes an archive of the classes that the JVMs have loaded so far. Later JVMs share the archive, and so need a
-    /// quarter of the processor time.
+    /// Makes an archive of the classes that the JVMs have loaded so far. Later JVMs share the archive, and so need much
+    /// less processor time.
     ///
     /// # Errors
     /// If the cluster was not started with [`Standalone::start_for_many_drivers`], or Java makes no archive.

@@ -123,12 +123,14 @@ def write_database(session):
     frame(session).write.mode("append").jdbc(DATABASE, "stored")
 
 
-def save_model(session):
-    Binarizer().write().session(session).overwrite().save(f"{FILES}/model")
+def in_active_session(action):
+    """PySpark saves and loads models in the thread's active session, whichever session the caller names."""
 
+    def run(session):
+        type(session)._active_session.session = session
+        action(f"{FILES}/model")
 
-def load_model(session):
-    return Binarizer.read().session(session).load(f"{FILES}/model")
+    return run
 
 
 # What it is, a statement or a function, and the grants that allow it.
@@ -211,8 +213,8 @@ KINDS = [
         PATH,
     ),
     ("a temporary view of files", f"CREATE OR REPLACE TEMPORARY VIEW f USING parquet OPTIONS (path '{FILES}/rows')", PATH),
-    ("a model to save", save_model, PATH),
-    ("a model to load", load_model, PATH),
+    ("a model to save", in_active_session(lambda path: Binarizer().write().overwrite().save(path)), PATH),
+    ("a model to load", in_active_session(Binarizer.load), PATH),
     ("a table of a database", "SELECT * FROM sales.remote", ["SELECT ON sales.remote"]),
     ("a database", read_database, [f"PATH ON '{DATABASE}'"]),
     ("a database to write", write_database, [f"PATH ON '{DATABASE}'"]),
