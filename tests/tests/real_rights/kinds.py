@@ -362,8 +362,10 @@ def lists(bob):
 
 def iceberg_schemas(bob):
     """What is wrong with the list of a schema, and with a table that changes its schema."""
-    if [row for row in bob.sql("SHOW TABLES IN ice.sales").collect() if not row.isTemporary]:
-        return "Bob sees tables"
+    tables = [row.tableName for row in bob.sql("SHOW TABLES IN ice.sales").collect() if not row.isTemporary]
+    # Bob owns `parts`, because he has replaced it.
+    if tables != ["parts"]:
+        return f"Bob sees {tables}"
     USERS["admin"][0]("GRANT OWN ON ice.sales.orders TO bob")
     error = refusal(bob.sql, "ALTER TABLE ice.sales.orders RENAME TO ice.other.orders")
     return None if error and "ice.other" in error else f"Bob moves a table into another schema: {error}"
