@@ -217,8 +217,8 @@ impl Servers {
         }
     }
 
-    /// Moves a session from a server that works to the endpoint `to`. If that is not
-    /// possible now, the session continues where it is.
+    /// Moves a session to the endpoint `to`, while its old server still works. If the move is not possible now, the
+    /// session continues where it is.
     async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str) {
         let reset = async {
             self.take_last_state(view, spark).await.then_some(())?;
@@ -314,7 +314,7 @@ impl Servers {
         matches!(self.registry.propose(note).await, Proposed::Applied(_))
     }
 
-    /// Continues a session whose server is lost on the endpoint `to`.
+    /// Continues a session on the endpoint `to`, because its server is lost.
     async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
         self.propose(reset_of(view, to, reason)).await;
     }

@@ -51,7 +51,7 @@ pub(super) fn no_uuid(session_id: &str) -> Status {
 /// The error of an operation that has ended, and that the session's Spark server does not know.
 pub(super) fn ended(record: &StatementRecord) -> Status {
     match &record.error {
-        // The client must not take a write for cancelled, and run it again.
+        // If the client heard "cancelled", its user would run a successful write again.
         None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
             "the operation has succeeded, but its responses are on a Spark server that the session has left",
         )),
