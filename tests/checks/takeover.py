@@ -23,7 +23,8 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 LIMITS_S = {"fixed servers": 5.0, "launched application": 1.0}
 # The machine is quiet when its processors are idle for this share of QUIET_FOR_S.
 QUIET_SHARE = 0.85
-QUIET_FOR_S = 3
+# Longer than the 5 s after which Libra replaces a standby application that was taken.
+QUIET_FOR_S = 6
 QUIET_WITHIN_S = 300
 
 

@@ -25,14 +25,18 @@ const QUERIES: [&str; 3] = [
 ];
 /// Number of copies of each view and function in the restored state. The JVM compiles only code that has run often.
 const COPIES: usize = 25;
-const ROUNDS: usize = 3;
+/// This statement is little more than an analysis. To restore a view of a DataFrame, Spark analyses it again.
+const ANALYSIS: &str =
+    "CREATE OR REPLACE TEMPORARY VIEW libra_even AS SELECT * FROM libra_numbers WHERE id % 2 = 0";
+const ANALYSES_PER_ROUND: usize = 10;
 
 impl Client {
     /// Runs typical statements on the server, and restores a typical session there. Both use temporary Spark sessions.
+    /// The more `rounds`, the more of Spark's code the JVM compiles. A round takes Spark about a second.
     ///
     /// # Errors
     /// When Spark gives no answer, or refuses a statement.
-    pub async fn warm_up(&self) -> Result<(), SparkError> {
+    pub async fn warm_up(&self, rounds: usize) -> Result<(), SparkError> {
         let session = self.warm_up_session().await?;
         let has_plugin = session.restore_state("", None, false).await?.is_some();
         run(&session, &OBJECTS).await?;
@@ -47,10 +51,11 @@ impl Client {
             });
         }
         session.release_session().await?;
-        for _ in 0..ROUNDS {
+        for _ in 0..rounds {
             let session = self.warm_up_session().await?;
             if state.is_some() {
                 session.restore_state("", state.as_ref(), false).await?;
+                run(&session, &[ANALYSIS; ANALYSES_PER_ROUND]).await?;
                 run(&session, &QUERIES).await?;
             } else {
                 run(&session, &QUERIES[..2]).await?;

@@ -15,14 +15,15 @@ use super::target::{DriverState, mebibytes};
 /// If another node has launched a batch and no driver asks for admission within this time, the batch is launched again.
 /// The wait is needed because that node may have submitted a driver without being able to record the submission.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
-/// A driver that runs must ask for admission within this time.
+/// A driver's process must send its first report within this time. So must a process that replaces a killed driver: on a
+/// busy machine a JVM starts slowly, and it can be killed too.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum number of launches for a batch. A launch is repeated if its driver ends before it is admitted.
 const MAX_LAUNCHES: u32 = 10;
 /// After this time without a report, the cluster manager is asked whether the admitted driver still runs.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(20);
-/// If a driver's process is killed, a new process on the same machine has this long to take over and report.
-const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
+/// If a driver's machine or pod is gone, the driver's last report can still arrive for this long.
+const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(45);
 /// If a driver's state is unknown, the admitted driver counts as lost after this time without a report.
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
 /// If a batch must stop, its driver is killed after this time without a report.
@@ -102,10 +103,13 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     }
     let waits_for = match &observed.driver {
         None => return None,
-        Some(DriverState::Gone(reason)) if launch.attempt >= MAX_LAUNCHES => {
-            return Some(Act::Fail(format!("no driver could start: {reason}")));
+        Some(DriverState::Ended(reason) | DriverState::Gone(reason)) => {
+            return Some(if launch.attempt < MAX_LAUNCHES {
+                Act::Launch
+            } else {
+                Act::Fail(format!("no driver could start: {reason}"))
+            });
         }
-        Some(DriverState::Gone(_)) => return Some(Act::Launch),
         Some(DriverState::Running) if observed.runs_for > REPORT_TIMEOUT => {
             return Some(Act::Fail(format!(
                 "its driver has not reached Libra within {} s; is libra.node.advertise-http an address for Spark's \
@@ -125,18 +129,19 @@ fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         return None;
     }
     let silence = observed.silence;
-    if let Some(DriverState::Gone(reason)) = &observed.driver
-        && silence > REPLACEMENT_TIMEOUT
-    {
-        return Some(Act::Lose(reason.clone()));
-    }
-    let is_known = observed.driver.is_some();
-    if !is_known && silence > MAX_UNKNOWN_SILENCE {
-        let reason = format!("it has not reported for {} s", silence.as_secs());
-        return Some(Act::Lose(reason));
-    }
     let must_stop = batch.cancel_requested_at_ms != 0 || batch.timed_out_at_ms != 0;
-    (must_stop && is_known && silence > STOP_TIMEOUT).then_some(Act::Kill)
+    let is_stop_overdue = must_stop && silence > STOP_TIMEOUT;
+    match &observed.driver {
+        Some(DriverState::Gone(reason)) => {
+            (silence > LAST_REPORT_TIMEOUT).then(|| Act::Lose(reason.clone()))
+        }
+        Some(DriverState::Ended(reason)) => {
+            (silence > REPORT_TIMEOUT || is_stop_overdue).then(|| Act::Lose(reason.clone()))
+        }
+        Some(DriverState::Waiting | DriverState::Running) => is_stop_overdue.then_some(Act::Kill),
+        None => (silence > MAX_UNKNOWN_SILENCE)
+            .then(|| Act::Lose(format!("it has not reported for {} s", silence.as_secs()))),
+    }
 }
 
 fn launch_of(batch: &BatchRecord) -> Option<&BatchLaunch> {

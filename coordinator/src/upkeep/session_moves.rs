@@ -30,6 +30,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
+/// Few rounds, because users may already work on a shared server.
+const WARM_UP_ROUNDS: usize = 3;
 
 /// Moves this node's sessions to other Spark servers where necessary. Never returns.
 pub(crate) async fn run(
@@ -205,16 +207,9 @@ impl Servers {
         }
     }
 
-    /// Whether the statement can end on the old server while its session continues on the new one.
     fn can_be_left_behind(&self, statement: &StatementRecord) -> bool {
-        match &statement.forwarded {
-            Some(forwarded) => forwarded.leaves_session_unchanged,
-            // A move restarts the statement's runner. Rows that go straight to a reader are not stored, and would be lost.
-            None => {
-                !may_change_session(&statement.code)
-                    && !self.live.status(JobId(statement.job)).waits_for_reader
-            }
-        }
+        let status = self.live.status(JobId(statement.job));
+        can_be_left_behind(statement, status.waits_for_reader)
     }
 
     /// Moves a session to the endpoint `to`, while its old server still works. If the move is not possible now, the
@@ -261,21 +256,16 @@ impl Servers {
         let view = self
             .registry
             .session(&view.session.session_id.parse().ok()?)?;
-        let received = running_here(&view).map(async |statement| {
-            let mut state = spark.status(&statement.operation_id).await.ok()??;
-            if state == OperationState::Unknown {
-                // It may have arrived just before the refusals began.
-                sleep(MAX_OPERATION_START_TIME).await;
-                state = spark.status(&statement.operation_id).await.ok()??;
+        let statements: Vec<_> = running_here(&view).collect();
+        let answers = join_all(statements.iter().map(|it| has_received(spark, it))).await;
+        let mut received = Vec::new();
+        for (statement, answer) in statements.into_iter().zip(answers) {
+            if answer? {
+                self.can_be_left_behind(statement).then_some(())?;
+                received.push(statement.job);
             }
-            if state == OperationState::Unknown {
-                return Some(None);
-            }
-            self.can_be_left_behind(statement)
-                .then_some(Some(statement.job))
-        });
-        let received: Option<Vec<_>> = join_all(received).await.into_iter().collect();
-        Some(received?.into_iter().flatten().collect())
+        }
+        Some(received)
     }
 
     /// Ends the statements that this node's sessions have left behind on a server that is now lost.
@@ -350,7 +340,7 @@ impl Servers {
         if let Some(client) = self.client(cold) {
             let endpoint = cold.clone();
             tokio::spawn(async move {
-                let warm = client.warm_up().await;
+                let warm = client.warm_up(WARM_UP_ROUNDS).await;
                 tracing::debug!(endpoint, ?warm, "first statements of a Spark server");
             });
         }
@@ -376,6 +366,30 @@ fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
     running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
 }
 
+/// Whether the statement can end on the old server while its session continues on the new one. `waits_for_reader` = its
+/// rows go straight to a reader.
+fn can_be_left_behind(statement: &StatementRecord, waits_for_reader: bool) -> bool {
+    match &statement.forwarded {
+        Some(forwarded) => forwarded.leaves_session_unchanged,
+        // A move restarts the statement's runner. Rows that go straight to a reader are not stored, and would be lost.
+        None => !may_change_session(&statement.code) && !waits_for_reader,
+    }
+}
+
+/// Whether Spark has received the statement; `None` if Spark does not say.
+async fn has_received(spark: &SparkSession, statement: &StatementRecord) -> Option<bool> {
+    let is_known = async || {
+        let state = spark.status(&statement.operation_id).await.ok()??;
+        Some(state != OperationState::Unknown)
+    };
+    if is_known().await? {
+        return Some(true);
+    }
+    // It may have arrived just before the refusals began.
+    sleep(MAX_OPERATION_START_TIME).await;
+    is_known().await
+}
+
 /// Whether Spark no longer has the session.
 async fn is_lost(client: &Client, incarnation: &Incarnation) -> bool {
     let answer = client.session(incarnation).keep_alive().await;
@@ -383,4 +397,33 @@ async fn is_lost(client: &Client, incarnation: &Incarnation) -> bool {
         use SparkErrorKind::{SessionChanged, SessionClosed, SessionNotFound};
         matches!(error.kind, SessionChanged | SessionClosed | SessionNotFound)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use libra_proto::registry::Forwarded;
+
+    use super::*;
+
+    #[test]
+    fn only_statements_that_leave_their_session_unchanged_are_left_behind() {
+        let sql = |code: &str| StatementRecord {
+            code: code.to_owned(),
+            ..StatementRecord::default()
+        };
+        assert!(can_be_left_behind(&sql("INSERT INTO t VALUES (1)"), false));
+        assert!(!can_be_left_behind(&sql("SET a = 1"), false));
+        assert!(!can_be_left_behind(&sql("SELECT 1"), true));
+        for leaves_session_unchanged in [true, false] {
+            let forwarded = Forwarded {
+                leaves_session_unchanged,
+                ..Forwarded::default()
+            };
+            let call = StatementRecord {
+                forwarded: Some(Box::new(forwarded)),
+                ..StatementRecord::default()
+            };
+            assert_eq!(can_be_left_behind(&call, true), leaves_session_unchanged);
+        }
+    }
 }

@@ -143,6 +143,8 @@ async fn a_program_runs_once_though_two_drivers_start() {
     );
     let running = json!({
         "driver": driver, "phase": "running", "applicationId": "app-1", "uiUrl": "http://ui", "unknown": 1,
+        "usage": {"coreSeconds": 0.5, "readBytes": 1, "writtenBytes": 0, "shuffleBytes": 0,
+            "spillBytes": 0, "tasks": 2, "failedTasks": 0},
     });
     assert_eq!(report(&node, &id, SECRET, running).await["wanted"], true);
     let shown = get(&node, &id).await;
@@ -150,6 +152,7 @@ async fn a_program_runs_once_though_two_drivers_start() {
         (&shown["state"], &shown["applicationId"]),
         (&json!("running"), &json!("app-1"))
     );
+    assert_eq!(shown["usage"]["coreSeconds"], 0.5);
 
     let ended = |copies: &[u64]| {
         json!({

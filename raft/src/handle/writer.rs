@@ -6,8 +6,7 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use futures::future::join_all;
 use libra_proto::registry::{Applied, Command};
 use openraft::errors::RaftError;
 use prost::Message as _;
@@ -20,9 +19,6 @@ use crate::type_config::{ClientWriteError, Fatal, LogId, Proposal, TypeConfig};
 
 /// Maximum number of commands in the queue. When the queue is full, callers wait.
 const MAX_QUEUED_COMMANDS: usize = 1024;
-/// Maximum number of log entries that are appended but not applied yet. At this limit, new commands gather for the
-/// next entry.
-const MAX_PENDING_ENTRIES: usize = 2;
 /// Maximum size of the commands in one log entry, in bytes, unless a single command is larger. The log store splits
 /// larger entries into chunks of [`CHUNK_BYTES`]. An entry of this size fits into one chunk, together with its log id.
 const MAX_ENTRY_BYTES: usize = CHUNK_BYTES - 64;
@@ -58,26 +54,21 @@ impl Writer {
     }
 }
 
+/// Appends all commands that wait. Until these are applied, new commands gather for the next entry.
 async fn write(raft: Raft, mut queue: mpsc::Receiver<Waiting>) {
     let mut waiting = Vec::new();
-    let mut under_way = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            Some(()) = under_way.next() => {}
-            came = queue.recv_many(&mut waiting, MAX_GROUP_COMMANDS), if under_way.len() < MAX_PENDING_ENTRIES => {
-                if came == 0 {
-                    break;
-                }
-                let wanted = waiting.drain(..).filter(|it: &Waiting| !it.answer.is_closed());
-                let groups = groups(wanted, |it| it.command.encoded_len(), MAX_ENTRY_BYTES);
-                under_way.extend(groups.into_iter().map(|group| append(raft.clone(), group)));
-            }
-        }
+    while queue.recv_many(&mut waiting, MAX_GROUP_COMMANDS).await > 0 {
+        // Tasks that are ready to run may have commands too. On an idle node, this takes no time.
+        tokio::task::yield_now().await;
+        let room = MAX_GROUP_COMMANDS - waiting.len();
+        waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
+        let wanted = waiting.drain(..).filter(|it| !it.answer.is_closed());
+        let groups = groups(wanted, |it| it.command.encoded_len(), MAX_ENTRY_BYTES);
+        join_all(groups.into_iter().map(|group| append(&raft, group))).await;
     }
-    while under_way.next().await.is_some() {}
 }
 
-async fn append(raft: Raft, group: Vec<Waiting>) {
+async fn append(raft: &Raft, group: Vec<Waiting>) {
     let commands = group.iter().map(|it| Arc::clone(&it.command)).collect();
     match raft.client_write(Proposal(commands)).await {
         Ok(written) => {

@@ -53,6 +53,8 @@ pub struct Options {
 pub struct Report {
     /// Number of kills for each kind of process.
     pub killed: BTreeMap<&'static str, u32>,
+    /// For each batch, when its drivers were killed, in seconds since the start of the run.
+    pub driver_kills: BTreeMap<String, Vec<u64>>,
     pub succeeded: usize,
     /// Broken promises.
     pub wrong: Vec<String>,
@@ -62,6 +64,10 @@ pub struct Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "killed: {:?} in {:.0?}", self.killed, self.took)?;
+        let most = self.driver_kills.iter().max_by_key(|(_, at)| at.len());
+        if let Some((batch, at)) = most {
+            writeln!(f, "most kills of one batch's drivers: {batch} at {at:?} s")?;
+        }
         writeln!(f, "batches: {} succeeded", self.succeeded)?;
         for wrong in &self.wrong {
             writeln!(f, "WRONG {wrong}")?;
@@ -116,7 +122,9 @@ pub async fn run(options: Options) -> Result<Report> {
         let drivers = spark.batch_drivers()?;
         let at = usize::try_from(dice.below(drivers.len() as u64))?;
         let what = match drivers.get(at) {
-            Some(driver) if !dice.once_in(3) => {
+            Some((driver, batch)) if !dice.once_in(3) => {
+                let kills = report.driver_kills.entry(batch.clone()).or_default();
+                kills.push(began.elapsed().as_secs());
                 // It may have ended meanwhile.
                 let _ = Standalone::kill(*driver);
                 "driver"
@@ -205,8 +213,9 @@ async fn check(api: &Api, submitted: &Submitted, runs: usize, report: &mut Repor
         report.succeeded += 1;
     } else {
         let (state, error) = (batch.state, batch.error);
+        let kills = report.driver_kills.get(id).cloned().unwrap_or_default();
         report.wrong.push(format!(
-            "{id} has run {runs} times and is {state:?}: {error:?}"
+            "{id} has run {runs} times and is {state:?}: {error:?}. Its drivers were killed at {kills:?} s"
         ));
     }
     let log = api.get(&format!("batches/{id}/log")).await?;

@@ -346,18 +346,23 @@ impl Standalone {
         Ok(named.collect())
     }
 
-    /// Process ids of the drivers of batches, with those that have replaced a killed one.
+    /// The process id and the batch of each driver, with those that have replaced a killed one.
     ///
     /// # Errors
     /// If the processes of this machine cannot be listed.
-    pub fn batch_drivers(&self) -> Result<Vec<u32>> {
-        let all = self.processes("org.libra.spark.BatchDriver")?;
+    pub fn batch_drivers(&self) -> Result<Vec<(u32, String)>> {
+        const CLASS: &str = "org.libra.spark.BatchDriver";
+        let all = self.processes(CLASS)?;
         let is_java = |command: &str| {
             let program = command.split('\0').next();
             program.is_some_and(|program| program.ends_with("java"))
         };
         let drivers = all.into_iter().filter(|(_, command)| is_java(command));
-        Ok(drivers.map(|(pid, _)| pid).collect())
+        let batch_of = |command: &str| {
+            let batch = command.split('\0').skip_while(|it| *it != CLASS).nth(1);
+            batch.unwrap_or_default().to_owned()
+        };
+        Ok(drivers.map(|(pid, it)| (pid, batch_of(&it))).collect())
     }
 
     /// The processes of the worker whose command line contains `text`, each with its command line.

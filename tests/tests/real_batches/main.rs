@@ -191,7 +191,7 @@ async fn long_real_programs_run_once_whoever_is_killed() -> Result<()> {
         Ok(program.runs()?.contains_key("second"))
     })
     .await?;
-    for driver in spark.batch_drivers()? {
+    for (driver, _) in spark.batch_drivers()? {
         Standalone::kill(driver)?;
     }
     let leader = api.cluster().await?.leader.context("no leader")?;

@@ -24,6 +24,7 @@ use libra_service::{
     put_application,
 };
 use tokio::net::TcpStream;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -62,8 +63,13 @@ pub async fn run(
     }
     let mut clock = interval(if launches { INTERVAL } else { IDLE_INTERVAL });
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // A driver that runs on this machine is a child process. Its session waits from the moment of its death.
+    let mut exits = signal(SignalKind::child()).ok().filter(|_| launches);
     loop {
-        clock.tick().await;
+        tokio::select! {
+            _ = clock.tick() => {}
+            Some(()) = async { exits.as_mut()?.recv().await } => {}
+        }
         keeper.look().await;
     }
 }
@@ -162,8 +168,13 @@ impl Keeper {
             }
             exists(id)
         });
+        // The warm-up ends when a session takes the application, because it would slow the session's statements.
+        let stands_by = |id: &str| {
+            let mut records = all.iter().map(|it| &it.record);
+            records.any(|it| it.id == id && it.session_id.is_empty())
+        };
         self.warming
-            .retain(|id, task| exists(id) && !task.is_finished());
+            .retain(|id, task| stands_by(id) && !task.is_finished());
         self.contacts
             .retain(|id, _| known.get(id.as_str()) == Some(&true));
     }

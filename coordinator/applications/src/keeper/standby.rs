@@ -20,6 +20,8 @@ use crate::decide;
 /// session's first statement.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// After this many rounds, a session continues in the application within a second. After 3 rounds it needs twice as long.
+const WARM_UP_ROUNDS: usize = 14;
 
 impl Keeper {
     /// Launches and ends standby applications until there are as many as configured.
@@ -98,5 +100,6 @@ async fn warm_up(
     let endpoint = service
         .driver_endpoint(application)
         .ok_or("it has no address")?;
-    Ok(Client::new(&endpoint, options)?.warm_up().await?)
+    let client = Client::new(&endpoint, options)?;
+    Ok(client.warm_up(WARM_UP_ROUNDS).await?)
 }

@@ -32,6 +32,7 @@ fn case(state: BatchState, facts: &str) -> (BatchRecord, Observed) {
                 observed.driver = Some(DriverState::Running);
                 observed.runs_for = Duration::from_secs(number);
             }
+            "ended" => observed.driver = Some(DriverState::Ended("why".to_owned())),
             "gone" => observed.driver = Some(DriverState::Gone("why".to_owned())),
             "cancelled" => batch.cancel_requested_at_ms = 1,
             "overdue" => batch.timed_out_at_ms = 1,
@@ -66,7 +67,8 @@ fn a_batch_is_launched_until_a_driver_is_admitted() {
         ("that is known", "id waiting waits age=9999", None),
         ("there is room now", "id runs waits age=9999", Some(Act::RecordWait(""))),
         ("it starts", "id runs=300 age=9999", None),
-        ("it was killed before its admission", "id gone", Some(Act::Launch)),
+        ("it was killed before its admission", "id ended", Some(Act::Launch)),
+        ("its machine went away before its admission", "id gone", Some(Act::Launch)),
         ("no driver can start", "id gone attempt=10", fail("no driver could start: why")),
     ]);
     let (batch, observed) = case(BatchState::Starting, "id runs=301");
@@ -80,8 +82,11 @@ fn a_batch_is_only_lost_if_its_driver_is_known_to_be_gone() {
     check(BatchState::Running, &[
         ("it reports", "", None),
         ("it is silent, but runs", "silent=9999 runs", None),
-        ("it was killed, and may be replaced", "silent=45 gone", None),
-        ("it was not replaced", "silent=46 gone", lose("why")),
+        ("it was killed, and may be replaced", "silent=300 ended", None),
+        ("it was not replaced", "silent=301 ended", lose("why")),
+        ("a cancel does not wait that long", "cancelled silent=61 ended", lose("why")),
+        ("its machine is gone, and a report may be on its way", "silent=45 gone", None),
+        ("no report came", "silent=46 gone", lose("why")),
         ("its cluster manager is away too", "silent=600", None),
         ("nobody can say anything for long", "silent=601", lose("it has not reported for 601 s")),
         ("nobody has asked about it yet", "id silent=9999", None),
@@ -140,6 +145,15 @@ fn pools_share_the_drivers() {
     // Batch 8 takes one of the free drivers.
     assert_eq!(next(Order::Fair, 5), [9, 10, 2, 11]);
     assert_eq!(next(Order::Fifo, 4), [2, 3, 4]);
+    // Batch 8 counts for the limit of its pool.
+    let limited = PoolShare {
+        max_running: Some(2),
+        ..share(3, 1)
+    };
+    let pools = BTreeMap::from([("etl".to_owned(), limited)]);
+    let submitting = BTreeSet::from([BatchId(8)]);
+    let launches = next_launches(live.iter(), &submitting, &pools, Order::Fair, 5);
+    assert_eq!(launches, [9, 2, 3, 4].map(BatchId));
 }
 
 #[test]

@@ -236,25 +236,38 @@ fn variable(key: &str, value: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use axum::Router;
+    use axum::extract::State;
+    use axum::routing::{get, post};
+    use tokio::net::TcpListener;
+
     use super::*;
 
-    #[test]
-    fn a_driver_is_a_pod_with_the_memory_of_its_program() {
-        let conf = |pairs: &[(&str, &str)]| {
-            let pairs = pairs.iter();
-            let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-            pairs.collect()
-        };
-        let mut launch = Launch {
-            master: Some("k8s://https://api:6443".to_owned()),
+    fn conf(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        let pairs = pairs.iter();
+        let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        pairs.collect()
+    }
+
+    fn launch(server: &str) -> Launch {
+        Launch {
+            master: Some(format!("{SCHEME}{server}")),
             conf: conf(&[
+                (NAMESPACE, "etl"),
                 (IMAGES[1], "spark:4"),
                 (PULL_SECRETS, "registry"),
                 ("spark.kubernetes.driver.secretKeyRef.S3_KEY", "s3:key"),
             ]),
             ..Launch::default()
-        };
-        let order = Order {
+        }
+    }
+
+    fn order() -> Order {
+        Order {
             batch: "batch-7".to_owned(),
             attempt: 2,
             tag: "0a1b2c3d".to_owned(),
@@ -262,7 +275,51 @@ mod tests {
             coordinators: vec!["http://a:1".to_owned(), "http://b:2".to_owned()],
             jar: "local:///opt/libra/libra-spark-pools.jar".to_owned(),
             conf: conf(&[(DRIVER_MEMORY.0, "2g")]),
+        }
+    }
+
+    /// Starts an API server that has room for the pod of [`order`]. Returns its URL.
+    async fn api_server() -> String {
+        type Exists = State<Arc<AtomicBool>>;
+        let status = |exists, yes, no| if exists { yes } else { no };
+        let create = async move |State(exists): Exists| {
+            let existed = exists.swap(true, Ordering::SeqCst);
+            status(existed, StatusCode::CONFLICT, StatusCode::CREATED)
         };
+        let read = async move |State(exists): Exists| {
+            let exists = exists.load(Ordering::SeqCst);
+            let pod = r#"{"status": {"phase": "Running"}}"#;
+            (status(exists, StatusCode::OK, StatusCode::NOT_FOUND), pod)
+        };
+        let delete = async |State(exists): Exists| exists.store(false, Ordering::SeqCst);
+        let pods = "/api/v1/namespaces/etl/pods";
+        let routes = Router::new()
+            .route(pods, post(create))
+            .route(
+                &format!("{pods}/{}", name(&order())),
+                get(read).delete(delete),
+            )
+            .with_state(Arc::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        url
+    }
+
+    #[tokio::test]
+    async fn a_pod_is_created_once_and_deleted_after_its_batch() {
+        let target = Kubernetes::new(&launch(&api_server().await)).unwrap();
+        let pod = target.submit(&order()).await.unwrap();
+        assert_eq!(target.submit(&order()).await, Ok(pod.clone()));
+        assert_eq!(target.state(&pod).await, Some(DriverState::Running));
+        target.forget(&pod).await;
+        let deleted = DriverState::Gone("its pod was deleted".to_owned());
+        assert_eq!(target.state(&pod).await, Some(deleted));
+    }
+
+    #[test]
+    fn a_driver_is_a_pod_with_the_memory_of_its_program() {
+        let (mut launch, order) = (launch("https://api:6443"), order());
         let created = pod(&launch, &order).unwrap();
         assert_eq!(created["metadata"]["name"], "libra-batch-7-2-0a1b2c3d");
         let container = &created["spec"]["containers"][0];

@@ -88,7 +88,7 @@ impl Target for Local {
         Some(if is_driver {
             DriverState::Running
         } else {
-            DriverState::Gone("the driver's process has ended".to_owned())
+            DriverState::Ended("the driver's process has ended".to_owned())
         })
     }
 

@@ -61,7 +61,10 @@ pub(crate) enum DriverState {
     /// It waits for memory or cores.
     Waiting,
     Running,
-    /// The driver has ended, or the cluster manager does not know it. The text says how the driver ended, if known.
+    /// The process that the cluster manager started has ended. On its machine, another process can replace it. The text
+    /// says how the process ended, if known.
+    Ended(String),
+    /// The driver's machine or pod is gone, so nothing can replace the driver. The text says why.
     Gone(String),
 }
 

@@ -176,13 +176,18 @@ fn state(answer: &Answer) -> DriverState {
     match answer.driver_state.as_str() {
         "SUBMITTED" | "RELAUNCHING" => DriverState::Waiting,
         "RUNNING" | "UNKNOWN" => DriverState::Running,
-        "" => DriverState::Gone("the master does not know the driver any more".to_owned()),
-        state => {
-            let message = answer.message.lines().nth(1).unwrap_or_default();
-            let text = format!("the driver is {state} {message}");
-            DriverState::Gone(text.trim_end().to_owned())
-        }
+        // The master keeps only the latest drivers that have ended.
+        "" => DriverState::Ended("the master does not know the driver any more".to_owned()),
+        // The worker is lost, or could not start the driver.
+        "ERROR" => DriverState::Gone(description(answer)),
+        _ => DriverState::Ended(description(answer)),
     }
+}
+
+fn description(answer: &Answer) -> String {
+    let message = answer.message.lines().nth(1).unwrap_or_default();
+    let text = format!("the driver is {} {message}", answer.driver_state);
+    text.trim_end().to_owned()
 }
 
 /// Formats an error with its causes. The outermost message alone does not say why a connection failed.
@@ -224,6 +229,7 @@ mod tests {
     fn answers_of_a_master_are_understood() {
         let of = |json: &str| serde_json::from_str::<Answer>(json).unwrap();
         let gone = |text: &str| DriverState::Gone(text.to_owned());
+        let ended = |text: &str| DriverState::Ended(text.to_owned());
         for (json, expected) in [
             (
                 r#"{"driverState": "SUBMITTED", "success": true}"#,
@@ -235,7 +241,7 @@ mod tests {
             ),
             (
                 r#"{"driverState": "FINISHED", "success": true}"#,
-                gone("the driver is FINISHED"),
+                ended("the driver is FINISHED"),
             ),
             (
                 r#"{"driverState": "ERROR", "message": "Exception from the cluster:\njava.io.IOException: no jar\n\tat x"}"#,
@@ -243,7 +249,7 @@ mod tests {
             ),
             (
                 r#"{"success": false}"#,
-                gone("the master does not know the driver any more"),
+                ended("the master does not know the driver any more"),
             ),
         ] {
             assert_eq!(state(&of(json)), expected, "{json}");

@@ -221,7 +221,7 @@ final class SessionObjects {
     json.put("default", variable.defaultValueSQL());
     json.put("value", Base64.getEncoder().encodeToString(bytes.getBytes()));
     json.putArray("name").addAll(names).add(variable.identifier().name());
-        return json.toString();
+    return json.toString();
   }
 
   private static VariableDefinition variable(JsonNode json) throws IOException {

@@ -42,6 +42,8 @@ final class SessionState {
   /** Deletes the uploads of a closed session. */
   synchronized void end() {
     uploads.delete(log);
+    // A repeated call must not remove the references of other sessions.
+    log = new SessionLog(log.last(), List.of());
   }
 
   SessionCalls calls() {

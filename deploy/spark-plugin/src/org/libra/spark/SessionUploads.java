@@ -22,6 +22,8 @@ import javax.crypto.CipherInputStream;
 import javax.crypto.CipherOutputStream;
 import javax.crypto.spec.IvParameterSpec;
 import javax.crypto.spec.SecretKeySpec;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
@@ -48,7 +50,7 @@ final class SessionUploads {
   /** How the names of rows begin. */
   private static final String ROWS = "cache/";
   private static final int KEY_BYTES = 32;
-  /** An empty file with this suffix says that several sessions need the upload. */
+  /** The suffix of a folder that counts references to an upload: it has an empty file for each session but one. */
   private static final String SHARED = ".shared";
   /** Settings with the maximum size of the uploads that are kept: of one session, and of all. */
   private static final String SESSION_LIMIT = "spark.libra.uploads.maxPerSession";
@@ -168,20 +170,29 @@ final class SessionUploads {
     Files.deleteIfExists(copy);
   }
 
-  /** Marks the files of a clone, because the session that it was cloned from has the same ones. Neither deletes them. */
+  /** Adds a reference to each file of a clone, because the session that it was cloned from has the same files. */
   void share(SessionLog log) {
-    forEachFile(log, file -> folder.files(file).create(file.suffix(SHARED)).close());
+    forEachFile(log, file -> folder.files(file).create(new Path(file.suffix(SHARED), UUID.randomUUID().toString())).close());
   }
 
-  /** Deletes the files of a session that has ended. */
+  /** Deletes the files of a session that has ended, unless another session needs them. */
   void delete(SessionLog log) {
-    forEachFile(
-        log,
-        file -> {
-          if (!folder.files(file).exists(file.suffix(SHARED))) {
-            folder.files(file).delete(file, false);
-          }
-        });
+    forEachFile(log, this::release);
+  }
+
+  /** Removes one reference. If two sessions remove the same one, as object stores allow, the file only stays too long. */
+  private void release(Path file) throws IOException {
+    FileSystem files = folder.files(file);
+    Path references = file.suffix(SHARED);
+    if (files.exists(references)) {
+      for (FileStatus reference : files.listStatus(references)) {
+        if (files.delete(reference.getPath(), false)) {
+          return;
+        }
+      }
+      files.delete(references, true);
+    }
+    files.delete(file, false);
   }
 
   private interface FileAction {

@@ -17,6 +17,7 @@ import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.Relation;
+import org.apache.spark.connect.proto.ReleaseSessionRequest;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionKey;
@@ -221,6 +222,30 @@ class SessionStatesTest {
       SparkEnv.get().conf().remove("spark.libra.uploads.maxPerSession");
     }
     assertEquals(List.of("upload", "lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
+  }
+
+  @Test
+  void theLastOfASessionAndItsCloneDeletesTheirUploads(@TempDir Path folder) throws Exception {
+    open(one, JSON.createObjectNode());
+    upload(folder, "files/rows");
+    JsonNode entries = changes(one, 0).path("entries");
+    SessionKey key = new SessionKey("ann", one);
+    SessionSecrets secrets = new SessionSecrets(SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(key).get());
+    String stored = JSON.readTree(secrets.reveal(entries.get(0).path("value").asText())).path("file").asText();
+    Path file = Path.of(new org.apache.hadoop.fs.Path(stored).toUri().getPath());
+    SparkConnectService$.MODULE$.sessionManager().getOrCreateIsolatedSession(new SessionKey("ann", other), Option.empty());
+    assertEquals("[]", SessionStates.open(request(other).put("isClone", true).set("entries", entries)));
+    release(one);
+    release(one);
+    assertTrue(Files.exists(file));
+    release(other);
+    assertFalse(Files.exists(file) || Files.exists(Path.of(file + ".shared")));
+  }
+
+  private static void release(String session) {
+    ReleaseSessionRequest.Builder request = ReleaseSessionRequest.newBuilder().setSessionId(session);
+    request.getUserContextBuilder().setUserId("ann");
+    SessionStates.note(request.build());
   }
 
   /** Uploads ten bytes. */
