@@ -25,7 +25,7 @@ const QUERIES: [&str; 3] = [
 ];
 /// Number of copies of each view and function in the restored state. The JVM compiles only code that has run often.
 const COPIES: usize = 25;
-/// This statement is little more than an analysis. To restore a view of a DataFrame, Spark analyses it again.
+/// Warms up Spark's analyzer, which runs for each view of a DataFrame that is restored.
 const ANALYSIS: &str =
     "CREATE OR REPLACE TEMPORARY VIEW libra_even AS SELECT * FROM libra_numbers WHERE id % 2 = 0";
 const ANALYSES_PER_ROUND: usize = 10;

@@ -161,6 +161,10 @@ impl Inner {
         if self.is_alone() {
             return Ok(Attempt::NotLeading(None));
         }
+        // The writer of a former leader can wait long for its last entry. Commands must not queue behind that entry.
+        if !self.leads() {
+            return Ok(Attempt::NotLeading(self.named_leader()));
+        }
         let span = trace::child(commit_span);
         let appending = self.writer.append(Arc::clone(command));
         let written = timeout_at(deadline, appending).instrument(span.clone());

@@ -57,14 +57,19 @@ impl Writer {
 /// Appends all commands that wait. Until these are applied, new commands gather for the next entry.
 async fn write(raft: Raft, mut queue: mpsc::Receiver<Waiting>) {
     let mut waiting = Vec::new();
+    let mut is_busy = false;
     while queue.recv_many(&mut waiting, MAX_GROUP_COMMANDS).await > 0 {
-        // Tasks that are ready to run may have commands too. On an idle node, this takes no time.
-        tokio::task::yield_now().await;
-        let room = MAX_GROUP_COMMANDS - waiting.len();
-        waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
+        if is_busy {
+            // Tasks that are ready to run may have commands too. On an idle node, a yield would only wake other threads.
+            tokio::task::yield_now().await;
+            let room = MAX_GROUP_COMMANDS - waiting.len();
+            waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
+        }
+        let is_shared = waiting.len() > 1;
         let wanted = waiting.drain(..).filter(|it| !it.answer.is_closed());
         let groups = groups(wanted, |it| it.command.encoded_len(), MAX_ENTRY_BYTES);
         join_all(groups.into_iter().map(|group| append(&raft, group))).await;
+        is_busy = is_shared || !queue.is_empty();
     }
 }
 

@@ -63,7 +63,7 @@ pub async fn run(
     }
     let mut clock = interval(if launches { INTERVAL } else { IDLE_INTERVAL });
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // A driver that runs on this machine is a child process. Its session waits from the moment of its death.
+    // SIGCHLD starts a check as soon as a driver on this machine dies. So its session does not wait for the next tick.
     let mut exits = signal(SignalKind::child()).ok().filter(|_| launches);
     loop {
         tokio::select! {

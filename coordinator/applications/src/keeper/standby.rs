@@ -20,7 +20,7 @@ use crate::decide;
 /// session's first statement.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// After this many rounds, a session continues in the application within a second. After 3 rounds it needs twice as long.
+/// With 14 rounds, taking over a session costs less than a second. With 3 rounds, it costs twice as much.
 const WARM_UP_ROUNDS: usize = 14;
 
 impl Keeper {

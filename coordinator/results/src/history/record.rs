@@ -12,7 +12,7 @@ use super::store::{History, Written};
 /// Maximum number of statements in one transaction.
 const MAX_BATCH: usize = 500;
 /// Pause after each write, so that statements that end meanwhile share one transaction.
-const BATCH_PAUSE: Duration = Duration::from_millis(300);
+const BATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 

@@ -40,11 +40,12 @@ final class ProcedureCheck extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
+    if (!(plan instanceof Call call && call.procedure() instanceof UnresolvedProcedure procedure)) {
+      return plan;
+    }
     Grants grants = Grants.present();
     Caller caller = Caller.current();
-    if (plan instanceof Call call
-        && call.procedure() instanceof UnresolvedProcedure procedure
-        && grants.concern(caller)) {
+    if (grants.concern(caller)) {
       List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
       String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
       ObjectNames names = new ObjectNames(session);

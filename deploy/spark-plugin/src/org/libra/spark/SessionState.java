@@ -71,9 +71,12 @@ final class SessionState {
         SessionLog.Entry entry = entry(json);
         if (entry.kind().equals(SessionLog.LOST)) {
           failed.addObject().put("what", entry.name()).put("why", JSON.readTree(entry.value()).asText());
-        } else {
-          entries.add(entry);
+          continue;
         }
+        if (entry.kind().equals(SessionUploads.KIND) && request.path("isClone").asBoolean()) {
+          uploads.share(JSON.readTree(entry.value()));
+        }
+        entries.add(entry);
       } catch (IOException | GeneralSecurityException error) {
         fail(json.path("kind").asText() + " " + json.path("name").asText(), error, failed);
       }
@@ -93,9 +96,6 @@ final class SessionState {
       }
     }
     log = new SessionLog(request.path("last").asLong(), entries);
-    if (request.path("isClone").asBoolean()) {
-      uploads.share(log);
-    }
     known = objects.all();
     return failed;
   }

@@ -50,7 +50,7 @@ final class SessionUploads {
   /** How the names of rows begin. */
   private static final String ROWS = "cache/";
   private static final int KEY_BYTES = 32;
-  /** The suffix of a folder that counts references to an upload: it has an empty file for each session but one. */
+  /** A folder with this suffix has one empty file, a reference, for each additional session that uses the upload. */
   private static final String SHARED = ".shared";
   /** Settings with the maximum size of the uploads that are kept: of one session, and of all. */
   private static final String SESSION_LIMIT = "spark.libra.uploads.maxPerSession";
@@ -170,17 +170,27 @@ final class SessionUploads {
     Files.deleteIfExists(copy);
   }
 
-  /** Adds a reference to each file of a clone, because the session that it was cloned from has the same files. */
-  void share(SessionLog log) {
-    forEachFile(log, file -> folder.files(file).create(new Path(file.suffix(SHARED), UUID.randomUUID().toString())).close());
+  /** Adds a clone's reference to an upload, because the session that it was cloned from has the same file. */
+  void share(JsonNode upload) throws IOException {
+    Path reference = new Path(upload.path("file").asText() + SHARED, UUID.randomUUID().toString());
+    folder.files(reference).create(reference).close();
   }
 
   /** Deletes the files of a session that has ended, unless another session needs them. */
   void delete(SessionLog log) {
-    forEachFile(log, this::release);
+    try {
+      for (JsonNode upload : uploads(log)) {
+        release(new Path(upload.path("file").asText()));
+      }
+    } catch (IOException error) {
+      LOG.warn("cannot delete the uploads of a session", error);
+    }
   }
 
-  /** Removes one reference. If two sessions remove the same one, as object stores allow, the file only stays too long. */
+  /**
+   * Removes one reference, or the file if no reference is left. In an object store, two sessions may remove the same
+   * reference. Then the file is never deleted.
+   */
   private void release(Path file) throws IOException {
     FileSystem files = folder.files(file);
     Path references = file.suffix(SHARED);
@@ -193,20 +203,6 @@ final class SessionUploads {
       files.delete(references, true);
     }
     files.delete(file, false);
-  }
-
-  private interface FileAction {
-    void apply(Path file) throws IOException;
-  }
-
-  private static void forEachFile(SessionLog log, FileAction action) {
-    try {
-      for (JsonNode upload : uploads(log)) {
-        action.apply(new Path(upload.path("file").asText()));
-      }
-    } catch (IOException error) {
-      LOG.warn("cannot reach the uploads of a session", error);
-    }
   }
 
   /** The name of an archive can end with that of the folder for its content. */

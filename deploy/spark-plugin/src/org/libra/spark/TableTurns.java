@@ -12,6 +12,7 @@ import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
@@ -67,12 +68,12 @@ final class TableTurns extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (TableTurn.isTaken()) {
+    LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
+    if (!(statement instanceof Command) || TableTurn.isTaken()) {
       return plan;
     }
     List<TableIdentifier> changed = new ArrayList<>();
-    SortedMap<String, Boolean> locks =
-        locks(plan instanceof WithCTE ? ((WithCTE) plan).plan() : plan, changed);
+    SortedMap<String, Boolean> locks = locks(statement, changed);
     if (locks.isEmpty() || isExplained()) {
       return plan;
     }
