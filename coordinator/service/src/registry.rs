@@ -21,6 +21,8 @@ use tracing::Span;
 
 /// Maximum number of statements in one command of the reaper. The reaper ends overdue statements and deletes old ones.
 const MAX_BATCH: usize = 500;
+/// Milliseconds after a statement's end by which all nodes have written it to their histories. They write once a second.
+const HISTORY_DELAY_MS: u64 = 3_000;
 
 /// Access to the registry on this node, for its actors and its service.
 #[derive(Clone)]
@@ -273,10 +275,16 @@ impl RegistryPort for RaftRegistry {
     fn retirable(&self, now_ms: u64) -> Retirable {
         let (jobs, sessions) = self.view(|registry| {
             let (mut jobs, sessions) = registry.retirable(now_ms, MAX_BATCH);
-            // Statements stay in the registry until the history has them.
+            // Statements stay in the registry until this node's history has them, and the other nodes have had time to
+            // write them too.
+            let has_peers = registry.nodes().nth(1).is_some();
+            let min_age_ms = if has_peers { HISTORY_DELAY_MS } else { 0 };
             jobs.retain(|job| {
-                let statement = registry.statement(*job);
-                statement.is_none_or(|it| self.history.has(*job, it.completed_at_ms))
+                let ended_ms = registry.statement(*job).map(|it| it.completed_at_ms);
+                ended_ms.is_none_or(|ended_ms| {
+                    now_ms.saturating_sub(ended_ms) >= min_age_ms
+                        && self.history.has(*job, ended_ms)
+                })
             });
             (jobs, sessions)
         });

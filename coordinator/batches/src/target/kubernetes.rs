@@ -308,6 +308,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_pod_is_created_once_and_deleted_after_its_batch() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
         let target = Kubernetes::new(&launch(&api_server().await)).unwrap();
         let pod = target.submit(&order()).await.unwrap();
         assert_eq!(target.submit(&order()).await, Ok(pod.clone()));
