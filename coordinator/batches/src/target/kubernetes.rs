@@ -237,12 +237,8 @@ fn variable(key: &str, value: &str) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, Ordering};
 
-    use axum::Router;
-    use axum::extract::State;
-    use axum::routing::{get, post};
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -278,44 +274,43 @@ mod tests {
         }
     }
 
-    /// Starts an API server that has room for the pod of [`order`]. Returns its URL.
-    async fn api_server() -> String {
-        type Exists = State<Arc<AtomicBool>>;
-        let status = |exists, yes, no| if exists { yes } else { no };
-        let create = async move |State(exists): Exists| {
-            let existed = exists.swap(true, Ordering::SeqCst);
-            status(existed, StatusCode::CONFLICT, StatusCode::CREATED)
-        };
-        let read = async move |State(exists): Exists| {
-            let exists = exists.load(Ordering::SeqCst);
+    /// Answers one request with each status, as if the pod ran. Returns the first line of each request.
+    async fn api_server(listener: TcpListener, statuses: &[u16]) -> Vec<String> {
+        let mut requests = Vec::new();
+        for status in statuses {
+            let mut connection = BufReader::new(listener.accept().await.unwrap().0);
+            let mut line = String::new();
+            connection.read_line(&mut line).await.unwrap();
+            requests.push(line.replace(" HTTP/1.1\r\n", ""));
             let pod = r#"{"status": {"phase": "Running"}}"#;
-            (status(exists, StatusCode::OK, StatusCode::NOT_FOUND), pod)
-        };
-        let delete = async |State(exists): Exists| exists.store(false, Ordering::SeqCst);
-        let pods = "/api/v1/namespaces/etl/pods";
-        let routes = Router::new()
-            .route(pods, post(create))
-            .route(
-                &format!("{pods}/{}", name(&order())),
-                get(read).delete(delete),
-            )
-            .with_state(Arc::default());
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        tokio::spawn(axum::serve(listener, routes).into_future());
-        url
+            let response = format!("HTTP/1.1 {status} X\r\nconnection: close\r\n\r\n{pod}");
+            connection.write_all(response.as_bytes()).await.unwrap();
+            connection.shutdown().await.unwrap();
+            // To close a connection with unread data would reset it.
+            let _ = tokio::io::copy(&mut connection, &mut tokio::io::sink()).await;
+        }
+        requests
     }
 
     #[tokio::test]
     async fn a_pod_is_created_once_and_deleted_after_its_batch() {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let target = Kubernetes::new(&launch(&api_server().await)).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = tokio::spawn(api_server(listener, &[201, 409, 200, 200, 404]));
+        let target = Kubernetes::new(&launch(&url)).unwrap();
         let pod = target.submit(&order()).await.unwrap();
         assert_eq!(target.submit(&order()).await, Ok(pod.clone()));
         assert_eq!(target.state(&pod).await, Some(DriverState::Running));
         target.forget(&pod).await;
         let deleted = DriverState::Gone("its pod was deleted".to_owned());
         assert_eq!(target.state(&pod).await, Some(deleted));
+        let requests = server.await.unwrap();
+        assert_eq!(requests[0], "POST /api/v1/namespaces/etl/pods");
+        assert_eq!(
+            requests[3],
+            format!("DELETE /api/v1/namespaces/etl/pods/{pod}")
+        );
     }
 
     #[test]
