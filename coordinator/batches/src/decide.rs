@@ -15,8 +15,8 @@ use super::target::{DriverState, mebibytes};
 /// If another node has launched a batch and no driver asks for admission within this time, the batch is launched again.
 /// The wait is needed because that node may have submitted a driver without being able to record the submission.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
-/// A driver's process must send its first report within this time. So must a process that replaces a killed driver: on a
-/// busy machine a JVM starts slowly, and it can be killed too.
+/// A driver's process must send its first report within this time. A process that replaces a killed driver gets the
+/// same time, because a JVM starts slowly on a busy machine.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum number of launches for a batch. A launch is repeated if its driver ends before it is admitted.
 const MAX_LAUNCHES: u32 = 10;

@@ -21,7 +21,7 @@ use tracing::Span;
 
 /// Maximum number of statements in one command of the reaper. The reaper ends overdue statements and deletes old ones.
 const MAX_BATCH: usize = 500;
-/// Milliseconds after a statement's end by which all nodes have written it to their histories. They write once a second.
+/// Other nodes get this many milliseconds to write an ended statement to their histories. They write once a second.
 const HISTORY_DELAY_MS: u64 = 3_000;
 
 /// Access to the registry on this node, for its actors and its service.

@@ -30,7 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
-/// Few rounds, because users may already work on a shared server.
+/// The warm-up of a shared server is short, because users may already work there.
 const WARM_UP_ROUNDS: usize = 3;
 
 /// Moves this node's sessions to other Spark servers where necessary. Never returns.
@@ -366,8 +366,8 @@ fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
     running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
 }
 
-/// Whether the statement can end on the old server while its session continues on the new one. `waits_for_reader` = its
-/// rows go straight to a reader.
+/// Whether the statement can end on the old server while its session continues on the new one.
+/// `waits_for_reader` is true if the statement's rows go straight to a reader.
 fn can_be_left_behind(statement: &StatementRecord, waits_for_reader: bool) -> bool {
     match &statement.forwarded {
         Some(forwarded) => forwarded.leaves_session_unchanged,

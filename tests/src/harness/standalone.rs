@@ -346,7 +346,7 @@ impl Standalone {
         Ok(named.collect())
     }
 
-    /// The process id and the batch of each driver, with those that have replaced a killed one.
+    /// Lists the process id and the batch of each driver. The list includes drivers that have replaced a killed one.
     ///
     /// # Errors
     /// If the processes of this machine cannot be listed.
