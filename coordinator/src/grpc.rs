@@ -5,22 +5,24 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use libra_admin::{AdminService, HOPS, report_not_ready, serve_health};
-use libra_front::tls::Peer;
-use libra_front::{Incoming, PortServer, with_header_checks};
+use libra_config::Port;
+use libra_front::tls::{Connections, Peer};
+use libra_front::{PortServer, serve_grpc};
 use libra_raft::{RaftService, Sender};
 use libra_results::PeerService;
 use libra_results::peer::configure_server;
 use libra_service::Service;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
-use tonic::transport::server::Router;
 use tonic::{Request, Status};
 use tonic_reflection::server::{v1, v1alpha};
 
 use crate::leases::LeaseService;
-use crate::telemetry::traces::TracedCalls;
+use crate::telemetry::traces::Traced;
 
 /// When the node stops, open calls have this much time to end.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
@@ -39,62 +41,56 @@ pub(crate) struct Services {
 
 /// Serves the gRPC ports until `closing` is cancelled. `admin` has the connections to the separate port for operators,
 /// if there is one.
-pub(crate) fn start<I: Incoming>(
-    grpc: I,
-    admin: Option<I>,
+pub(crate) fn start(
+    grpc: Connections,
+    admin: Option<Connections>,
     services: Services,
     closing: CancellationToken,
 ) -> PortServer {
     let (health, health_server) = tonic_health::server::health_reporter();
     let certified = services.requires_node_certificates;
     let nodes_only = move |request| nodes_only(certified, request);
-    let operators = services.admin.into_server();
+    let operators = Traced(services.admin.into_server());
     let header_bytes = services.service.options().config.limits.header_bytes;
-    let router =
-        || with_header_checks(configure_server(Server::builder()), header_bytes).layer(TracedCalls);
-    let internal = router()
-        .add_service(InterceptedService::new(services.raft, nodes_only))
-        .add_service(InterceptedService::new(
-            services.peer.into_server(),
-            nodes_only,
-        ))
-        .add_service(InterceptedService::new(
-            services.leases.into_server(),
-            nodes_only,
-        ))
-        .add_service(health_server.clone());
-    let (internal, admin) = match admin {
-        None => (with_reflection(internal.add_service(operators)), None),
-        Some(incoming) => {
+    let serve = |port, connections, routes| {
+        let server = configure_server(Server::builder());
+        serve_grpc(
+            port,
+            connections,
+            server,
+            routes,
+            header_bytes,
+            closing.clone(),
+        )
+    };
+    let raft = Traced(services.raft);
+    let peer = Traced(services.peer.into_server());
+    let leases = Traced(services.leases.into_server());
+    let internal = Routes::new(health_server.clone())
+        .add_service(InterceptedService::new(raft, nodes_only))
+        .add_service(InterceptedService::new(peer, nodes_only))
+        .add_service(InterceptedService::new(leases, nodes_only));
+    let servers = match admin {
+        None => vec![serve(
+            Port::Grpc,
+            grpc,
+            with_reflection(internal.add_service(operators)),
+        )],
+        Some(admin) => {
             let forwarded_only = move |request| forwarded_only(certified, request);
             let forwarded = InterceptedService::new(operators.clone(), forwarded_only);
-            let admin = router().add_service(operators).add_service(health_server);
-            (
-                internal.add_service(forwarded),
-                Some((with_reflection(admin), incoming)),
-            )
+            let for_operators = Routes::new(health_server).add_service(operators);
+            vec![
+                serve(Port::Grpc, grpc, internal.add_service(forwarded)),
+                serve(Port::Admin, admin, with_reflection(for_operators)),
+            ]
         }
     };
-    let closed = closing.clone();
     PortServer::start(closing, SHUTDOWN_GRACE, async move {
         report_not_ready(&health).await;
         let health_updates = serve_health(health, services.service);
-        let served = async {
-            let grpc = internal.serve_with_incoming_shutdown(grpc, closed.cancelled());
-            match admin {
-                None => grpc.await,
-                Some((router, incoming)) => {
-                    let admin = router.serve_with_incoming_shutdown(incoming, closed.cancelled());
-                    tokio::try_join!(grpc, admin).map(|_| ())
-                }
-            }
-        };
         tokio::select! {
-            served = served => {
-                if let Err(error) = served {
-                    tracing::error!(%error, "the gRPC port is no longer served");
-                }
-            }
+            _ = join_all(servers) => {}
             () = health_updates => {}
         }
     })
@@ -127,12 +123,12 @@ fn forwarded_only(certified: bool, request: Request<()>) -> Result<Request<()>, 
 }
 
 /// Adds server reflection, so that tools such as grpcurl can list the services of the port.
-fn with_reflection<L>(router: Router<L>) -> Router<L> {
+fn with_reflection(routes: Routes) -> Routes {
     match reflection() {
-        Ok((v1, v1alpha)) => router.add_service(v1).add_service(v1alpha),
+        Ok((v1, v1alpha)) => routes.add_service(v1).add_service(v1alpha),
         Err(error) => {
             tracing::error!(%error, "no server reflection");
-            router
+            routes
         }
     }
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::Config;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
@@ -101,7 +102,16 @@ impl Node {
         Self::run(options, connector, opened).await
     }
 
-    async fn run(
+    /// Boxed, so that openraft is compiled once, in this crate. Otherwise each calling crate compiles it.
+    fn run(
+        options: Options,
+        connector: Arc<dyn Connector>,
+        opened: (Store, StateMachine),
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::start_tasks(options, connector, opened))
+    }
+
+    async fn start_tasks(
         options: Options,
         connector: Arc<dyn Connector>,
         (store, state_machine): (Store, StateMachine),

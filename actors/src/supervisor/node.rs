@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ractor::{Actor, ActorRef};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -38,7 +39,12 @@ pub struct Stopped;
 
 impl Node {
     /// Starts the root supervisor and everything under it.
-    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
+    pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<Self, StartError>> {
+        // Boxed, so that the actors are compiled once, in this crate. Otherwise each calling crate compiles them.
+        Box::pin(Self::spawn_root(options))
+    }
+
+    async fn spawn_root(options: NodeOptions) -> Result<Self, StartError> {
         let registry = Arc::clone(&options.registry);
         let detector = DetectorHandle::new(Arc::clone(&registry));
         let lease = match &options.lease {

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn long_times_are_told_in_one_unit() {
+    fn a_long_time_is_shown_in_one_unit() {
         let words = [0, 3_600_000, 172_799_999, 172_800_000].map(in_words);
         assert_eq!(words, ["0 s", "1 h", "47 h", "2 days"]);
     }

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_values_are_cut_at_a_character() {
+    fn a_long_value_is_cut_at_a_character() {
         let error = FieldError::new("code", "ä".repeat(500), "short");
         assert_eq!(error.value.chars().count(), SHOWN_VALUE_CHARS + 1);
     }

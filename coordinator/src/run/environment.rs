@@ -2,8 +2,7 @@
 //! Simulations use another environment.
 //!
 //! **Invariant:** all listeners are bound before anything else starts, so that an address in use is reported at once.
-//! The advertised addresses are those that other processes can connect to. Only this module uses TCP directly: all
-//! others get connections of any type.
+//! The advertised addresses are those that other processes can connect to.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,11 +23,9 @@ use super::RunError;
 use crate::upkeep::PortProbe;
 
 /// The listeners and connections of a coordinator. [`Environment::bind`] creates the real ones.
-pub struct Environment<I> {
-    /// Connections to the REST port. `None` = no REST.
-    pub http: Option<Connections>,
-    /// Connections to this node's remaining ports, by port.
-    pub ports: BTreeMap<Port, I>,
+pub struct Environment {
+    /// Connections to each port of this node.
+    pub ports: BTreeMap<Port, Connections>,
     /// Advertised address of each port: `host:port`, or a URI for Flight SQL.
     pub addresses: BTreeMap<Port, String>,
     /// Connects to other nodes.
@@ -54,7 +51,7 @@ pub struct SimulatedDisk {
     pub sync_duration: Duration,
 }
 
-impl Environment<Connections> {
+impl Environment {
     /// Binds the listeners that the configuration names.
     pub(super) async fn bind(config: &Config, lock: DirLock) -> Result<Self, RunError> {
         let tls = Tls::start(config)?;
@@ -82,7 +79,6 @@ impl Environment<Connections> {
             ports.insert(row.port, connections);
         }
         Ok(Self {
-            http: ports.remove(&Port::Http),
             ports,
             addresses,
             to_nodes: tls::to_nodes(tls.clone()),
@@ -92,9 +88,7 @@ impl Environment<Connections> {
             disk: None,
         })
     }
-}
 
-impl<I> Environment<I> {
     /// Starts this node's copy of the registry.
     pub(super) async fn start_raft(&self, mut options: Options) -> Result<Node, StartError> {
         let connector = Dialer::new(options.election_max, Arc::clone(&self.to_nodes));

@@ -28,7 +28,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::bootstrap::BootstrapError;
 use crate::grpc;
-pub(crate) use libra_front::Incoming;
 use libra_front::tls::CertificateError;
 use libra_rest::Metrics;
 use libra_results::history::HistoryError;
@@ -154,9 +153,9 @@ pub async fn run(
 ///
 /// # Cancel safety
 /// See [`run`].
-pub async fn run_in<I: Incoming>(
+pub async fn run_in(
     config: Config,
-    environment: Environment<I>,
+    environment: Environment,
     started: impl FnOnce(libra_raft::Handle, Service),
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
@@ -171,9 +170,9 @@ pub async fn run_in<I: Incoming>(
     served
 }
 
-async fn serve<I: Incoming>(
+async fn serve(
     config: &Config,
-    environment: Environment<I>,
+    environment: Environment,
     raft: &libra_raft::Node,
     started: impl FnOnce(libra_raft::Handle, Service),
     shutdown: impl Future<Output = ()>,
@@ -195,22 +194,22 @@ async fn serve<I: Incoming>(
     let services = parts.grpc_services(raft, &front, closing.clone());
     let mut ports = environment.ports;
     let (grpc, admin) = (ports.remove(&Port::Grpc), ports.remove(&Port::Admin));
-    let grpc = grpc.map(|incoming| grpc::start(incoming, admin, services, closing));
+    let grpc = grpc.map(|connections| grpc::start(connections, admin, services, closing));
     let metrics = Metrics::new(metrics);
-    let http = environment.http.map(|connections| {
+    let http = ports.remove(&Port::Http).map(|connections| {
         libra_rest::start(connections, front.clone(), options::http(config), metrics)
     });
 
     let clients_closing = CancellationToken::new();
-    let flight = ports
-        .remove(&Port::Flight)
-        .map(|incoming| libra_flight::start(incoming, front.clone(), clients_closing.clone()));
+    let flight = ports.remove(&Port::Flight).map(|connections| {
+        libra_flight::start(connections, front.clone(), clients_closing.clone())
+    });
     let livy = ports
         .remove(&Port::Livy)
-        .map(|incoming| libra_livy::start(incoming, front.clone(), clients_closing.clone()));
-    let connect = ports.remove(&Port::Connect).map(|incoming| {
+        .map(|connections| libra_livy::start(connections, front.clone(), clients_closing.clone()));
+    let connect = ports.remove(&Port::Connect).map(|connections| {
         let live = parts.live.clone();
-        libra_connect::start(incoming, front, live, to_spark, clients_closing.clone())
+        libra_connect::start(connections, front, live, to_spark, clients_closing.clone())
     });
 
     // Connects to the other nodes before this node is ready: while it waits for its cluster, operators must be able to
@@ -252,8 +251,8 @@ async fn serve<I: Incoming>(
     {
         leave::leave(&parts, actors).await;
     }
-    for interface in [connect, flight, livy].into_iter().flatten() {
-        interface.end().await;
+    for server in [connect, flight, livy].into_iter().flatten() {
+        server.end().await;
     }
     if let Some(http) = http {
         http.end().await;

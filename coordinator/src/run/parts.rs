@@ -42,9 +42,9 @@ pub(super) struct Parts {
 
 impl Parts {
     /// Creates the parts, and the default configuration of Spark sessions for the actors.
-    pub(super) async fn new<I>(
+    pub(super) async fn new(
         config: &Config,
-        environment: &Environment<I>,
+        environment: &Environment,
         raft: &Node,
     ) -> Result<(Self, DefaultConf), RunError> {
         let (node, raft) = (config.node.id, raft.handle());

@@ -8,16 +8,16 @@ use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use crate::node::TestNode;
 
 struct Served {
     node: TestNode,
     address: std::net::SocketAddr,
-    stop: oneshot::Sender<()>,
+    stop: CancellationToken,
     server: JoinHandle<()>,
 }
 
@@ -29,20 +29,15 @@ async fn served() -> Served {
     let node = TestNode::start(Mode::Isolated, options.clone()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (stop, stopped) = oneshot::channel();
+    let stop = CancellationToken::new();
     let router = libra_rest::router(node.service.clone(), options.clone());
-    let server = tokio::spawn(async move {
-        let stopped = async {
-            let _ = stopped.await;
-        };
-        serve_http(
-            Connections::from(listener),
-            router,
-            options.server(),
-            stopped,
-        )
-        .await;
-    });
+    let connections = Connections::from(listener);
+    let server = tokio::spawn(serve_http(
+        connections,
+        router,
+        options.server(),
+        stop.clone(),
+    ));
     Served {
         node,
         address,
@@ -82,7 +77,7 @@ async fn headers_that_are_too_long_get_a_problem_over_the_wire() {
     assert!(answer.contains("urn:libra:problem:headers-too-large"));
     let nonsense = whole(served.connect("nonsense\r\n\r\n").await).await;
     assert!(nonsense.starts_with("HTTP/1.1 400"), "{nonsense}");
-    served.stop.send(()).unwrap();
+    served.stop.cancel();
     served.server.await.unwrap();
     served.node.stop().await;
 }
@@ -99,7 +94,7 @@ async fn a_stop_lets_running_requests_end_and_takes_no_new_ones() {
     let alive = whole(served.connect(&get("/actuator/health/liveness", "")).await).await;
     assert!(alive.starts_with("HTTP/1.1 200"), "{alive}");
     let begin = Instant::now();
-    served.stop.send(()).unwrap();
+    served.stop.cancel();
     let answer = whole(poll).await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     served.server.await.unwrap();

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn long_cells_are_cut_on_terminals_only() {
+    fn a_long_cell_is_cut_on_terminals_only() {
         let long = page(&format!(r#"[[1, "{}"]]"#, "x".repeat(500)));
         assert!(
             Table::new(&long.schema, &long.rows, true)

@@ -37,11 +37,14 @@ use std::time::Duration;
 use call::Connect;
 use libra_actors::Dial;
 use libra_actors::spark::ClientOptions;
-use libra_front::{Front, Incoming, PortServer, with_header_checks};
+use libra_config::Port;
+use libra_front::tls::Connections;
+use libra_front::{Front, PortServer, serve_grpc};
 use libra_results::live::LiveStatuses;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::server::NamedService;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::Service as HttpService;
 
@@ -55,8 +58,8 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const MAX_CONCURRENT_STREAMS: u32 = 10_000;
 
 /// Serves clients until `closing` is cancelled.
-pub fn start<I: Incoming>(
-    incoming: I,
+pub fn start(
+    connections: Connections,
     front: Front,
     live: LiveStatuses,
     dial: Dial,
@@ -70,21 +73,22 @@ pub fn start<I: Incoming>(
     let connect = Connect::new(front, live, options);
     let close_idle = connect.upstreams.clone().close_idle();
     let sync = connect.operations.clone().sync_with_registry();
-    let router = with_header_checks(Server::builder(), header_bytes)
-        .tcp_nodelay(true)
+    let server = Server::builder()
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
-        .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
-        .add_service(ConnectService(connect));
-    let closed = closing.clone();
+        .max_concurrent_streams(MAX_CONCURRENT_STREAMS);
+    let routes = Routes::new(ConnectService(connect));
+    let served = serve_grpc(
+        Port::Connect,
+        connections,
+        server,
+        routes,
+        header_bytes,
+        closing.clone(),
+    );
     PortServer::start(closing, SHUTDOWN_GRACE, async move {
-        let served = router.serve_with_incoming_shutdown(incoming, closed.cancelled());
         tokio::select! {
-            served = served => {
-                if let Err(error) = served {
-                    tracing::error!(%error, "the Spark Connect port is no longer served");
-                }
-            }
+            () = served => {}
             () = close_idle => {}
             () = sync => {}
         }

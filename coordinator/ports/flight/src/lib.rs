@@ -40,13 +40,14 @@ use http::header;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::server::NamedService;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::Service as HttpService;
 
 use call::Flight;
-use libra_front::Incoming;
-use libra_front::PortServer;
-use libra_front::{Access, Front, counted, until_sent, with_header_checks};
+use libra_config::Port;
+use libra_front::tls::Connections;
+use libra_front::{Access, Front, PortServer, counted, serve_grpc, until_sent};
 use libra_service::{Held, Limit, ServiceError};
 
 /// Time for open calls to finish when the node stops.
@@ -55,7 +56,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 const MAX_REQUEST_BYTES: usize = 32 << 20;
 
 /// Starts the Flight SQL server, and returns at once. The server runs until `closing` is cancelled.
-pub fn start<I: Incoming>(incoming: I, front: Front, closing: CancellationToken) -> PortServer {
+pub fn start(connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
     let header_bytes = front.service().options().config.limits.header_bytes;
     let flight = Flight {
         service: front.service().clone(),
@@ -63,16 +64,16 @@ pub fn start<I: Incoming>(incoming: I, front: Front, closing: CancellationToken)
     };
     let server =
         FlightServiceServer::new(flight.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
-    let router = with_header_checks(Server::builder(), header_bytes)
-        .tcp_nodelay(true)
-        .add_service(AuthenticatedService { flight, server });
-    let closed = closing.clone();
-    PortServer::start(closing, SHUTDOWN_GRACE, async move {
-        let served = router.serve_with_incoming_shutdown(incoming, closed.cancelled());
-        if let Err(error) = served.await {
-            tracing::error!(%error, "the Flight SQL port is no longer served");
-        }
-    })
+    let routes = Routes::new(AuthenticatedService { flight, server });
+    let served = serve_grpc(
+        Port::Flight,
+        connections,
+        Server::builder(),
+        routes,
+        header_bytes,
+        closing.clone(),
+    );
+    PortServer::start(closing, SHUTDOWN_GRACE, served)
 }
 
 /// Counts a call against the node's limits. Returns its place among the requests or streams, and its request memory.

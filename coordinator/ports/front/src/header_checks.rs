@@ -5,34 +5,21 @@ use std::task::{Context, Poll};
 use futures::future::{Either, Ready, ready};
 use http::{HeaderMap, header};
 use tonic::Status;
-use tonic::transport::Server;
-use tower::layer::util::{Identity, Stack};
 use tower::{Layer, Service};
 
 use super::tls::Peer;
 
-/// Maximum size of a call's headers in the HTTP/2 layer, which refuses larger ones without an error message. REST has
-/// the same limit.
-const HTTP2_MAX_HEADER_BYTES: u32 = 256 << 10;
-
-/// Adds the header checks to a gRPC server. The headers of a call may have up to `max_bytes`, as in REST, because
-/// tokens of identity providers can be long.
-pub fn with_header_checks(
-    server: Server,
-    max_bytes: usize,
-) -> Server<Stack<HeaderChecks, Identity>> {
-    server
-        .http2_max_header_list_size(HTTP2_MAX_HEADER_BYTES)
-        .layer(HeaderChecks { max_bytes })
-}
-
 /// Checks the headers of each call.
 #[derive(Debug, Clone, Copy)]
-pub struct HeaderChecks {
+pub(crate) struct HeaderChecks {
     max_bytes: usize,
 }
 
 impl HeaderChecks {
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self { max_bytes }
+    }
+
     fn check(self, headers: &HeaderMap) -> Result<(), Status> {
         let bytes: usize = headers
             .iter()
@@ -67,7 +54,7 @@ impl<S> Layer<S> for HeaderChecks {
 
 /// Forwards only the calls that pass the header checks.
 #[derive(Debug, Clone)]
-pub struct CheckedService<S> {
+pub(crate) struct CheckedService<S> {
     checks: HeaderChecks,
     inner: S,
 }
@@ -104,10 +91,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_tokens_pass_and_pages_of_browsers_do_not() {
-        let checks = HeaderChecks {
-            max_bytes: 32 << 10,
-        };
+    fn a_long_token_passes_and_pages_of_browsers_do_not() {
+        let checks = HeaderChecks::new(32 << 10);
         let long = "x".repeat(20 << 10);
         let longer = "x".repeat(40 << 10);
         for (sent, code) in [

@@ -9,18 +9,20 @@
 //! - `access`: one request: its sender, how long the credential stays valid, and error responses.
 //! - `status`: errors as gRPC statuses. The HTTP statuses are in the table of [`ErrorCode`](libra_service::ErrorCode).
 //! - `header_checks`: size limit for the headers of gRPC calls. `pages`: protection against pages of other web sites.
-//! - `http_server`: the server of ports that speak HTTP.
+//! - `http_server`, `grpc_server`: the servers of the ports. They are not generic, so the compiler builds each of them
+//!   only once, here. `port_server`: stops a server.
 //! - `headers`: Libra's request headers, user names and passwords. `bodies`: limits for bodies of gRPC calls.
 //!
 //! **Invariant:** this crate depends on no port.
 
 mod access;
 mod bodies;
+mod grpc_server;
 mod header_checks;
 mod headers;
 mod http_server;
-mod interface;
 mod pages;
+mod port_server;
 mod status;
 pub mod tls;
 
@@ -30,13 +32,13 @@ use prometheus::{IntCounterVec, Opts, Registry};
 
 pub use access::Access;
 pub use bodies::{counted, until_sent};
-pub use header_checks::with_header_checks;
+pub use grpc_server::serve_grpc;
 pub use headers::{
     POOL, SESSION, USER, bearer_of_password, claimed_user, name_and_password, parse_header,
     statement_tags,
 };
 pub use http_server::{HttpServerOptions, serve_http};
-pub use interface::{Incoming, PortServer};
+pub use port_server::PortServer;
 pub use status::Failure;
 
 use libra_service::{Credentials, Limit, Service, ServiceError};

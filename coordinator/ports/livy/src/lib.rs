@@ -29,7 +29,8 @@ use axum::extract::FromRef;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use libra_front::{Front, HttpServerOptions, Incoming, PortServer, serve_http};
+use libra_front::tls::Connections;
+use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
 use libra_service::{ErrorCode, ServiceError};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -46,21 +47,15 @@ const END_MARGIN: Duration = Duration::from_secs(1);
 const LIVY_VERSION: &str = "0.9.0-incubating";
 
 /// Serves clients until `closing` is cancelled.
-pub fn start<I: Incoming>(incoming: I, front: Front, closing: CancellationToken) -> PortServer {
+pub fn start(connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
     let limits = &front.service().options().config.limits;
     let options = HttpServerOptions {
         header_bytes: limits.header_bytes,
         stalled_reader: limits.stalled_reader,
         shutdown_grace: SHUTDOWN_GRACE,
     };
-    let router = router(front);
-    let closed = closing.clone().cancelled_owned();
-    let grace = SHUTDOWN_GRACE + END_MARGIN;
-    PortServer::start(
-        closing,
-        grace,
-        serve_http(incoming, router, options, closed),
-    )
+    let served = serve_http(connections, router(front), options, closing.clone());
+    PortServer::start(closing, SHUTDOWN_GRACE + END_MARGIN, served)
 }
 
 /// What the routes share.

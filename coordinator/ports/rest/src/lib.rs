@@ -47,11 +47,8 @@ pub fn start(
 ) -> PortServer {
     let router = router_with(front, options.clone(), metrics);
     let closing = CancellationToken::new();
-    let closed = closing.clone().cancelled_owned();
-    let grace = options.shutdown_grace + END_MARGIN;
-    PortServer::start(closing, grace, async move {
-        serve_http(connections, router, options.server(), closed).await;
-    })
+    let served = serve_http(connections, router, options.server(), closing.clone());
+    PortServer::start(closing, options.shutdown_grace + END_MARGIN, served)
 }
 
 /// The state that all handlers share. A handle, cheap to clone.

@@ -3,25 +3,18 @@
 use std::task::{Context, Poll};
 
 use libra_proto::trace::{self, TARGET};
-use tower::{Layer, Service};
+use tonic::server::NamedService;
+use tower::Service;
 use tracing::instrument::Instrumented;
 use tracing::{Instrument as _, Span};
 
-/// Creates a span for each call that belongs to a trace. The span ends when the response begins.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct TracedCalls;
-
-impl<S> Layer<S> for TracedCalls {
-    type Service = Traced<S>;
-
-    fn layer(&self, inner: S) -> Traced<S> {
-        Traced(inner)
-    }
-}
-
-/// A service whose calls are traced.
+/// A gRPC service that creates a span for each call that belongs to a trace. The span ends when the response begins.
 #[derive(Debug, Clone)]
-pub(crate) struct Traced<S>(S);
+pub(crate) struct Traced<S>(pub(crate) S);
+
+impl<S: NamedService> NamedService for Traced<S> {
+    const NAME: &'static str = S::NAME;
+}
 
 impl<S, B> Service<http::Request<B>> for Traced<S>
 where

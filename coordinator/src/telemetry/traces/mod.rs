@@ -34,7 +34,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::Layer;
 use tracing_subscriber::registry::LookupSpan;
 
-pub(crate) use calls::TracedCalls;
+pub(crate) use calls::Traced;
 pub(crate) use finished::{FinishedSpan, record};
 
 /// Maximum number of spans that wait to be sent. Further spans are dropped.

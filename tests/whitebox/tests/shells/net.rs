@@ -2,16 +2,13 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, FutureExt};
-use futures::{Stream, stream};
+use futures::stream;
 use hyper_util::rt::TokioIo;
+use libra_front::tls::Connections;
 use libra_service::PortState;
 use libra_tests::stub::net::Listener;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint, Uri};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -33,14 +30,13 @@ pub(crate) fn probe_port(host: String, port: u16) -> BoxFuture<'static, PortStat
 }
 
 /// Listens on every address of this host.
-pub(crate) async fn listen(
-    port: u16,
-) -> io::Result<impl Stream<Item = io::Result<Accepted>> + Send + 'static> {
+pub(crate) async fn listen(port: u16) -> io::Result<Connections> {
     let listener = TcpListener::bind(("0.0.0.0", port)).await?;
-    Ok(stream::unfold(listener, |listener| async {
-        let accepted = listener.accept().await;
-        Some((accepted.map(|(stream, _)| Accepted(stream)), listener))
-    }))
+    let sockets = stream::unfold(listener, |listener| async {
+        let (socket, _) = listener.accept().await.ok()?;
+        Some((socket, listener))
+    });
+    Ok(Connections::simulated(sockets))
 }
 
 /// The port of a Spark server.
@@ -55,42 +51,5 @@ impl Listener for SparkPort {
 
     async fn accept(&self) -> io::Result<TcpStream> {
         Ok(self.0.accept().await?.0)
-    }
-}
-
-/// An accepted connection.
-pub(crate) struct Accepted(TcpStream);
-
-impl Connected for Accepted {
-    type ConnectInfo = ();
-
-    fn connect_info(&self) -> Self::ConnectInfo {}
-}
-
-impl AsyncRead for Accepted {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Accepted {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
     }
 }

@@ -20,7 +20,6 @@ pub(crate) async fn run(world: World, id: u64) -> turmoil::Result {
     let config = config(&world, id)?;
     let work = world.open_work_channel(id);
     let environment = Environment {
-        http: None,
         ports: [(Port::Grpc, net::listen(GRPC).await?)].into(),
         addresses: [
             (Port::Http, format!("{}:8080", host(id))),

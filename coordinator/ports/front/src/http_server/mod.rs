@@ -4,22 +4,24 @@ mod reads;
 mod stall;
 
 use std::convert::Infallible;
-use std::future::Future;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use hyper::body::{Body, Incoming as IncomingBody};
+use axum::Router;
+use axum::body::Body;
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _};
+use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
-use tower::{BoxError, Service, service_fn};
+use tower::{Service, service_fn};
 
-use super::Incoming;
-use super::tls::Peer;
+use super::tls::{Connections, Peer};
 use reads::{ExchangeBody, Exchanges, TimedReads};
 use stall::TimedWrites;
 
@@ -39,34 +41,36 @@ pub struct HttpServerOptions {
     pub shutdown_grace: Duration,
 }
 
-/// Serves until `shutdown` completes, then waits at most `shutdown_grace` for open requests. Each request gets the
+/// Serves until `closing` is cancelled, then waits at most `shutdown_grace` for open requests. Each request gets the
 /// [`Peer`] of its connection as an extension.
 ///
 /// # Cancel safety
 /// Dropping the future closes all connections at once.
-pub async fn serve_http<S, B>(
-    incoming: impl Incoming,
-    service: S,
+pub fn serve_http(
+    connections: Connections,
+    router: Router,
     options: HttpServerOptions,
-    shutdown: impl Future<Output = ()>,
-) where
-    S: Service<Request<IncomingBody>, Response = Response<B>, Error = Infallible>,
-    S: Clone + Send + 'static,
-    S::Future: Send + 'static,
-    B: Body<Data: Send, Error: Into<BoxError>> + Send + Unpin + 'static,
-{
+    closing: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    serve(connections, router, options, closing).boxed()
+}
+
+async fn serve(
+    mut incoming: Connections,
+    router: Router,
+    options: HttpServerOptions,
+    closing: CancellationToken,
+) {
     let builder = builder(options.header_bytes);
     let graceful = GracefulShutdown::new();
-    let mut incoming = Box::pin(incoming);
     let mut connections = tokio::task::JoinSet::new();
-    tokio::pin!(shutdown);
     loop {
         tokio::select! {
-            () = &mut shutdown => break,
+            () = closing.cancelled() => break,
             Some(_) = connections.join_next() => {}
             Some(Ok(connection)) = incoming.next() => {
                 let exchanges = Exchanges::default();
-                let service = with_client(service.clone(), connection.connect_info(), exchanges.clone());
+                let service = with_peer(router.clone(), connection.connect_info(), exchanges.clone());
                 let stream = TimedWrites::new(connection, options.stalled_reader);
                 let stream = TimedReads::new(stream, exchanges);
                 let connection = builder
@@ -92,32 +96,23 @@ pub async fn serve_http<S, B>(
 }
 
 /// Adds the client of the connection to each request, and notes when a request begins and ends.
-fn with_client<S, B, C>(
-    mut service: S,
-    client: C,
+fn with_peer(
+    mut router: Router,
+    peer: Peer,
     exchanges: Exchanges,
 ) -> impl Service<
-    Request<IncomingBody>,
-    Response = Response<ExchangeBody<B>>,
+    Request<Incoming>,
+    Response = Response<ExchangeBody<Body>>,
     Error = Infallible,
     Future: Send + 'static,
 > + Clone
 + Send
-+ 'static
-where
-    S: Service<Request<IncomingBody>, Response = Response<B>, Error = Infallible>,
-    S: Clone + Send + 'static,
-    S::Future: Send + 'static,
-    B: Send + 'static,
-    C: Clone + Send + Sync + 'static,
-{
-    service_fn(move |mut request: Request<IncomingBody>| {
-        request.extensions_mut().insert(client.clone());
-        if let Some(peer) = request.extensions().get::<Peer>() {
-            peer.note_request();
-        }
++ 'static {
+    service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(peer.clone());
+        peer.note_request();
         let exchange = exchanges.begin();
-        let response = service.call(request);
+        let response = router.call(request);
         async move {
             let response = response.await?;
             Ok(response.map(|body| ExchangeBody { body, exchange }))
@@ -144,13 +139,11 @@ fn builder(header_bytes: usize) -> Builder<TokioExecutor> {
 
 #[cfg(test)]
 mod tests {
-    use axum::Router;
     use axum::routing::post;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
     use tokio::time::{Instant, sleep};
 
-    use super::super::tls::Connections;
     use super::*;
 
     const OPTIONS: HttpServerOptions = HttpServerOptions {
@@ -168,7 +161,7 @@ mod tests {
             connections,
             router,
             OPTIONS,
-            std::future::pending(),
+            CancellationToken::new(),
         ));
         TcpStream::connect(address).await.unwrap()
     }

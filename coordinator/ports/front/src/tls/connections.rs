@@ -1,6 +1,6 @@
 //! Incoming connections of this node's ports.
 
-use std::future::ready;
+use std::future::{pending, ready};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
-use tokio_rustls::{TlsAcceptor, TlsStream};
+use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use tokio_util::sync::DropGuard;
 use tonic::transport::server::Connected;
@@ -29,7 +29,12 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The first byte of every TLS connection: RFC 8446, 5.1.
 const HANDSHAKE_RECORD: u8 = 22;
 
-pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+/// Plain TCP, or any other socket: one with TLS, or a simulated one.
+pub(super) type Stream = Either<TcpStream, Box<dyn Socket>>;
+
+pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
 /// The incoming connections of one port, after their TLS handshake.
 pub struct Connections(BoxStream<'static, Connection>);
@@ -113,6 +118,18 @@ impl Connections {
         Self(ready.boxed())
     }
 
+    /// The connections of a simulated network. They have no TLS and no limits.
+    pub fn simulated<S>(sockets: impl futures::Stream<Item = S> + Send + 'static) -> Self
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let connection = |socket: S| {
+            let stream: Stream = Either::Right(Box::new(socket));
+            Connection::new(stream, Peer::default(), pending().boxed())
+        };
+        Self(sockets.map(connection).boxed())
+    }
+
     fn without_tls(listener: TcpListener, newcomers: Newcomers) -> Self {
         let plain = move |(stream, address)| {
             let place = newcomers.add();
@@ -171,8 +188,7 @@ async fn handshake(
     let stream = TlsAcceptor::from(config.clone()).accept(stream).await?;
     let chain = stream.get_ref().1.peer_certificates();
     let peer = Peer::new(address, Some(&tls), chain, &place);
-    let stream = Either::Right(Box::new(stream.into()));
-    Ok(Some((stream, peer)))
+    Ok(Some((Either::Right(Box::new(stream)), peer)))
 }
 
 /// The response to a client that sends plain HTTP to a port with TLS.

@@ -35,7 +35,7 @@ impl Tls {
         let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
         let connector = TlsConnector::from(self.current().client.clone());
         match connector.connect(name, open().await?).await {
-            Ok(stream) => Ok(Either::Right(Box::new(stream.into()))),
+            Ok(stream) => Ok(Either::Right(Box::new(stream))),
             // The other node may not have TLS yet.
             Err(error) if self.is_optional => {
                 tracing::debug!(%error, host, "a node is called without TLS");

@@ -1,15 +1,11 @@
 //! The running server of one port.
 
 use std::future::Future;
-use std::io;
 use std::time::Duration;
 
-use futures::Stream;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::Connected;
 
 /// The running server of one port: REST, Spark Connect, Flight SQL or the node's gRPC services.
 pub struct PortServer {
@@ -40,18 +36,4 @@ impl PortServer {
             self.task.abort();
         }
     }
-}
-
-/// Incoming connections of a port. Simulated networks have their own implementation.
-pub trait Incoming: Stream<Item = io::Result<Self::Connection>> + Send + 'static {
-    /// An accepted connection.
-    type Connection: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static;
-}
-
-impl<S, C> Incoming for S
-where
-    S: Stream<Item = io::Result<C>> + Send + 'static,
-    C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
-{
-    type Connection = C;
 }
