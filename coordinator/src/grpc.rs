@@ -50,7 +50,7 @@ pub(crate) fn start(
     let (health, health_server) = tonic_health::server::health_reporter();
     let certified = services.requires_node_certificates;
     let nodes_only = move |request| nodes_only(certified, request);
-    let operators = Traced(services.admin.into_server());
+    let operators = services.admin.into_server();
     let header_bytes = services.service.options().config.limits.header_bytes;
     let serve = |port, connections, routes| {
         let server = configure_server(Server::builder());
@@ -63,25 +63,25 @@ pub(crate) fn start(
             closing.clone(),
         )
     };
-    let raft = Traced(services.raft);
-    let peer = Traced(services.peer.into_server());
-    let leases = Traced(services.leases.into_server());
+    let raft = InterceptedService::new(services.raft, nodes_only);
+    let peer = InterceptedService::new(services.peer.into_server(), nodes_only);
+    let leases = InterceptedService::new(services.leases.into_server(), nodes_only);
     let internal = Routes::new(health_server.clone())
-        .add_service(InterceptedService::new(raft, nodes_only))
-        .add_service(InterceptedService::new(peer, nodes_only))
-        .add_service(InterceptedService::new(leases, nodes_only));
+        .add_service(Traced(raft))
+        .add_service(Traced(peer))
+        .add_service(Traced(leases));
     let servers = match admin {
         None => vec![serve(
             Port::Grpc,
             grpc,
-            with_reflection(internal.add_service(operators)),
+            with_reflection(internal.add_service(Traced(operators))),
         )],
         Some(admin) => {
             let forwarded_only = move |request| forwarded_only(certified, request);
             let forwarded = InterceptedService::new(operators.clone(), forwarded_only);
-            let for_operators = Routes::new(health_server).add_service(operators);
+            let for_operators = Routes::new(health_server).add_service(Traced(operators));
             vec![
-                serve(Port::Grpc, grpc, internal.add_service(forwarded)),
+                serve(Port::Grpc, grpc, internal.add_service(Traced(forwarded))),
                 serve(Port::Admin, admin, with_reflection(for_operators)),
             ]
         }

@@ -102,7 +102,8 @@ impl Node {
         Self::run(options, connector, opened).await
     }
 
-    /// Boxed, so that openraft is compiled once, in this crate. Otherwise each calling crate compiles it.
+    /// Starts Raft on an open store. The future is boxed, because an `async fn` is compiled in each crate that awaits it,
+    /// and this one contains all of openraft.
     fn run(
         options: Options,
         connector: Arc<dyn Connector>,

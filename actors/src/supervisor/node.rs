@@ -40,7 +40,7 @@ pub struct Stopped;
 impl Node {
     /// Starts the root supervisor and everything under it.
     pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<Self, StartError>> {
-        // Boxed, so that the actors are compiled once, in this crate. Otherwise each calling crate compiles them.
+        // Boxed, because an `async fn` is compiled in each crate that awaits it, and this one contains all actors.
         Box::pin(Self::spawn_root(options))
     }
 

@@ -200,7 +200,9 @@ pub(crate) fn leaves_room(
     let all = batches
         .iter()
         .flat_map(|batch| MEMORY.map(|key| memory(batch, key)));
-    let max = max_drivers(machines, all.max().unwrap_or_default());
+    // A process that fits on no machine never takes any memory. It must not keep other batches waiting.
+    let largest = all.filter(|size| machines.iter().any(|machine| size <= machine));
+    let max = max_drivers(machines, largest.max().unwrap_or(DEFAULT_MEMORY));
     max.is_none_or(|max| batches.len() as u64 <= max)
 }
 

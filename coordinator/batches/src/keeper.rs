@@ -34,6 +34,9 @@ const MAX_QUESTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum time between two questions about the cluster's machines, and the timeout of each question.
 const MACHINES_INTERVAL: Duration = Duration::from_secs(10);
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
+/// A new leader deletes the pods of at most this many batches, which ended within this many milliseconds.
+const MAX_LEFTOVERS: usize = 64;
+const LEFTOVER_AGE_MS: u64 = 3_600_000;
 
 /// Gives drivers to batches while this node is the leader. Never returns.
 pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentity) {
@@ -117,6 +120,7 @@ impl Keeper {
             if self.leads_since.is_none() {
                 self.leads_since = Some(Instant::now());
                 tokio::spawn(prepare(Arc::clone(&self.launcher)));
+                self.take_over_drivers();
             }
             self.ask_for_machines().await;
             self.launch_next();
@@ -125,6 +129,25 @@ impl Keeper {
             } else {
                 sleep(LAUNCH_INTERVAL).await;
             }
+        }
+    }
+
+    /// Watches the drivers of the previous leader. That leader may also have left the pods of the batches that ended last.
+    fn take_over_drivers(&mut self) {
+        let since_ms = self
+            .launcher
+            .service
+            .now_ms()
+            .saturating_sub(LEFTOVER_AGE_MS);
+        let ended = self.launcher.registry.view(|registry| {
+            let live = registry.live_batches();
+            for batch in live.filter(|batch| batch.state() != BatchState::Queued) {
+                self.drivers.entry(BatchId(batch.batch)).or_default();
+            }
+            registry.ended_batches_from((since_ms, BatchId(0)), usize::MAX)
+        });
+        for batch in ended.iter().rev().take(MAX_LEFTOVERS) {
+            forget(&self.launcher, batch);
         }
     }
 

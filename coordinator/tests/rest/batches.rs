@@ -241,6 +241,31 @@ async fn strangers_cannot_make_a_driver_look_silent() {
 }
 
 #[tokio::test]
+async fn a_cancel_ends_a_batch_whose_log_no_node_takes() {
+    let node = TestNode::shared().await;
+    let id = submit(&node, json!({ "file": "/job.py" })).await;
+    launch(&node, &id, 1).await;
+    admit(&node, &id, "a").await;
+    put_log(&node, &id, 0, "first\n").await;
+    let end = json!({ "driver": "a", "phase": "ended", "exitCode": 0, "logLength": 100 });
+    assert_eq!(
+        report(&node, &id, SECRET, end.clone()).await["wanted"],
+        true
+    );
+    assert_eq!(get(&node, &id).await["state"], "running");
+
+    node.client
+        .post(&format!("{BATCHES}/{id}/cancel"), "")
+        .await;
+    assert_eq!(report(&node, &id, SECRET, end).await["wanted"], false);
+    let ended = get(&node, &id).await;
+    assert_eq!(ended["state"], "succeeded");
+    assert_eq!(ended["log"]["truncated"], true, "{ended}");
+    let log = node.client.get(&format!("{BATCHES}/{id}/log")).await;
+    assert_eq!(log.text(), "first\n");
+}
+
+#[tokio::test]
 async fn a_repeated_request_gets_the_same_batch() {
     let node = TestNode::shared().await;
     let key = [("idempotency-key", "k-1")];

@@ -89,7 +89,13 @@ impl Registry {
     /// simply be waiting for the memory that those programs use.
     pub fn unplaced_batches(&self, since_ms: u64) -> Vec<Arc<BatchRecord>> {
         let queued: u64 = self.open_queues().flat_map(BTreeMap::values).sum();
-        if queued == 0 || self.launched_batches() < self.max_launched_batches() {
+        // Below the limit, a batch can stay queued because the waiting driver would need all the memory.
+        let is_stuck = |batch: &Arc<BatchRecord>| {
+            let is_paused = self.pool(&batch.pool).is_some_and(|pool| pool.paused);
+            batch.state() == BatchState::Queued && batch.submitted_at_ms <= since_ms && !is_paused
+        };
+        let is_full = self.launched_batches() >= self.max_launched_batches();
+        if queued == 0 || !(is_full || self.unfinished_batches().any(is_stuck)) {
             return Vec::new();
         }
         let ended = self.index.batches.ended.range((since_ms, BatchId(0))..);

@@ -11,7 +11,9 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_tests::batches::{Program, ended, missing_line, running, submit};
-use libra_tests::harness::{Api, Cluster, Libra, SparkServer, Standalone, Submit, until};
+use libra_tests::harness::{
+    Api, Cluster, Libra, SparkServer, Standalone, Submit, until, until_some,
+};
 use reqwest::{Body, Method};
 use submission_server::ForgetfulServer;
 
@@ -48,6 +50,12 @@ if len(sys.argv) > 2:
 const HELPER: &str = "
 def greet(name):
     return 'hello ' + name
+";
+/// A program that does not need its JVM, and so does not notice the JVM's end.
+const SLEEPER: &str = "
+import os, time
+print('process', os.getpid(), flush=True)
+time.sleep(600)
 ";
 
 /// A jar, which is also a ZIP archive, with one file: `NAME.txt` contains the name.
@@ -223,9 +231,21 @@ async fn long_real_programs_stop_when_they_must() -> Result<()> {
         ..program.batch("limited", LINES, HOUR_MS)
     };
     let limited = submit(api, &limited).await?;
-    let cancelled = submit(api, &program.batch("cancelled", LINES, HOUR_MS)).await?;
+    upload(api, "sleeper.py", SLEEPER).await?;
+    let cancelled = SubmitBatchRequest {
+        file: "libra:sleeper.py".to_owned(),
+        ..SubmitBatchRequest::default()
+    };
+    let cancelled = submit(api, &cancelled).await?;
     let queued = submit(api, &program.batch("queued", LINES, HOUR_MS)).await?;
-    running(api, &cancelled.batch_id, TIME_LIMIT).await?;
+    let python = until_some("Python to run", TIME_LIMIT, || async {
+        let text = log(api, &cancelled).await?;
+        Ok(text
+            .lines()
+            .find_map(|line| line.strip_prefix("process "))
+            .map(str::to_owned))
+    })
+    .await?;
     for batch in [&queued, &cancelled] {
         let path = format!("batches/{}/cancel", batch.batch_id);
         api.send(api.request(Method::POST, &path))
@@ -239,6 +259,8 @@ async fn long_real_programs_stop_when_they_must() -> Result<()> {
     );
     let cancelled = ended(api, &cancelled.batch_id, TIME_LIMIT).await?;
     ensure!(cancelled.state == BatchState::Cancelled, "{cancelled:?}");
+    let command = fs::read(format!("/proc/{python}/cmdline")).unwrap_or_default();
+    ensure!(command.is_empty(), "Python has outlived its batch");
     let limited = ended(api, &limited.batch_id, TIME_LIMIT).await?;
     let class = limited.error.clone().map(|error| error.error_class);
     ensure!(class.as_deref() == Some("LIBRA_TIMEOUT"), "{limited:?}");

@@ -186,3 +186,17 @@ fn the_memory_of_a_batch_counts_before_that_of_the_operator() {
     assert!(!fit(&[&usual; 4]));
     assert!(!fit(&[&usual, &large]));
 }
+
+#[test]
+fn a_batch_that_fits_on_no_machine_does_not_block_others() {
+    for key in MEMORY {
+        let mut huge = BatchRecord::default();
+        let conf = &mut huge.program.get_or_insert_default().conf;
+        conf.insert(key.to_owned(), "500g".to_owned());
+        let batches = [&huge, &BatchRecord::default()];
+        assert!(
+            leaves_room(&[8_192], &batches, [&BTreeMap::new(); 2]),
+            "{key}"
+        );
+    }
+}

@@ -10,7 +10,7 @@
 //! - `status`: errors as gRPC statuses. The HTTP statuses are in the table of [`ErrorCode`](libra_service::ErrorCode).
 //! - `header_checks`: size limit for the headers of gRPC calls. `pages`: protection against pages of other web sites.
 //! - `http_server`, `grpc_server`: the servers of the ports. They are not generic, so the compiler builds each of them
-//!   only once, here. `port_server`: stops a server.
+//!   only once, here. `port_server`: starts and stops a server.
 //! - `headers`: Libra's request headers, user names and passwords. `bodies`: limits for bodies of gRPC calls.
 //!
 //! **Invariant:** this crate depends on no port.

@@ -64,14 +64,19 @@ impl BatchFiles {
     }
 
     /// Asks each holder for the length of its copy of the file. Leaves out holders that do not answer.
-    pub async fn lengths(&self, key: &BatchFileKey, holders: &[Holder]) -> Vec<(NodeId, u64)> {
+    pub async fn lengths(
+        &self,
+        key: &BatchFileKey,
+        this_node: NodeId,
+        holders: &[Holder],
+    ) -> Vec<(NodeId, u64)> {
         let mut lengths = Vec::new();
+        if let Ok(Some(length)) = self.length_here(key).await {
+            lengths.push((this_node, length));
+        }
         let Some(peers) = self.store.peers() else {
             return lengths;
         };
-        if let Ok(Some(length)) = self.length_here(key).await {
-            lengths.push((peers.this_node(), length));
-        }
         for node in other_holders(peers, holders) {
             if let Ok(response) = peers.read_file(node, key.to_message(), 0, 0).await {
                 lengths.push((node, response.length));

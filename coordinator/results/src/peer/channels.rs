@@ -344,7 +344,6 @@ pub fn configure_server(server: Server) -> Server {
         .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
-        .tcp_nodelay(true)
 }
 
 async fn within<T>(

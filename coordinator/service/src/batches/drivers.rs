@@ -174,6 +174,8 @@ impl Service {
 
     /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
     /// already tried for a while to send the log to all nodes that should store it. Upkeep makes missing copies later.
+    ///
+    /// After a cancel or a timeout, the batch ends with the part of the log that is stored.
     async fn end_reported(
         &self,
         caller: &Caller,
@@ -184,18 +186,25 @@ impl Service {
         let response = self.response_to(batch);
         let length = report.log_length.unwrap_or_default();
         let has_log = |node: &LogNode| report.log_copies.contains(&node.id);
-        if length > 0 && !response.log_nodes.iter().any(has_log) {
+        let (log_length, log_nodes) = if length == 0 || response.log_nodes.iter().any(has_log) {
+            (
+                length.min(response.max_log_bytes),
+                report.log_copies.clone(),
+            )
+        } else if stops(batch) {
+            self.stored_log(batch).await
+        } else {
             return Ok(response);
-        }
+        };
         let end = command::Kind::EndBatch(EndBatch {
             batch: id.0,
             process_id: report.driver.clone(),
             attempt: 0,
             exit_code: report.exit_code,
             error: error_of(report),
-            log_length: length.min(response.max_log_bytes),
-            log_truncated: length > response.max_log_bytes,
-            log_nodes: report.log_copies.clone(),
+            log_length,
+            log_truncated: length > log_length,
+            log_nodes,
             usage: report.usage.map(Into::into),
         });
         match self.try_propose(caller, end).await? {

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
-use libra_proto::registry::BatchLog;
+use libra_actors::ports::RegistryPort as _;
+use libra_proto::registry::{BatchLog, BatchRecord};
 use libra_proto::types::BatchId;
 use libra_results::files::{BatchFileError, BatchFileKey};
 use tokio::time::{Instant, sleep};
@@ -101,11 +102,7 @@ impl Service {
             let key = BatchFileKey::Log(id);
             match files.length_here(&key).await {
                 Ok(Some(length)) => length,
-                Ok(None) | Err(_) => {
-                    let lengths = files.lengths(&key, &log.holders).await;
-                    let longest = lengths.into_iter().map(|(_, length)| length).max();
-                    longest.unwrap_or_default()
-                }
+                Ok(None) | Err(_) => self.stored_log(&found).await.0,
             }
         };
         let from = length.saturating_sub(most);
@@ -115,6 +112,20 @@ impl Service {
             end.extend_from_slice(&part?);
         }
         Ok((from, end))
+    }
+
+    /// The length of the longest copy of a batch's output, in bytes, and the nodes that have such a copy.
+    pub(super) async fn stored_log(&self, batch: &BatchRecord) -> (u64, Vec<u64>) {
+        let holders = batch.log.clone().unwrap_or_default().holders;
+        let key = BatchFileKey::Log(BatchId(batch.batch));
+        let files = self.inner.results.batch_files();
+        let lengths = files
+            .lengths(&key, self.inner.registry.node_id(), &holders)
+            .await;
+        let longest = lengths.iter().map(|(_, length)| *length).max();
+        let longest = longest.unwrap_or_default();
+        let complete = lengths.iter().filter(|(_, length)| *length == longest);
+        (longest, complete.map(|(node, _)| node.0).collect())
     }
 
     /// Stores a part of a batch's output on this node, as the driver sends it. Returns the new length of this node's

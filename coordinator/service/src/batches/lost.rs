@@ -3,7 +3,6 @@
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{EndBatch, command};
 use libra_proto::types::{BatchId, ErrorClass};
-use libra_results::files::BatchFileKey;
 
 use crate::Service;
 
@@ -14,12 +13,7 @@ impl Service {
         let Some(batch) = self.view(|registry| registry.batch(id).cloned()) else {
             return;
         };
-        let holders = batch.log.clone().unwrap_or_default().holders;
-        let files = self.inner.results.batch_files();
-        let lengths = files.lengths(&BatchFileKey::Log(id), &holders).await;
-        let longest = lengths.iter().map(|(_, length)| *length).max();
-        let longest = longest.unwrap_or_default();
-        let complete = lengths.iter().filter(|(_, length)| *length == longest);
+        let (log_length, log_nodes) = self.stored_log(&batch).await;
         let message = format!(
             "the driver of the batch is lost: {reason}. Look at what the program has written before you run it again"
         );
@@ -28,8 +22,8 @@ impl Service {
             batch: id.0,
             process_id: driver.process_id,
             error: Some(ErrorClass::OutcomeUnknown.error(message)),
-            log_length: longest,
-            log_nodes: complete.map(|(node, _)| node.0).collect(),
+            log_length,
+            log_nodes,
             ..EndBatch::default()
         });
         let ended = self.inner.registry.propose(end).await;

@@ -260,27 +260,46 @@ fn a_user_leaves_drivers_to_others_who_wait() {
     bench.done(launch(3, 1, &SECRET));
 }
 
+/// Launches a driver that finds no machine.
+fn waits(batch: u64, at_ms: u64) -> Kind {
+    let launch = BatchLaunch {
+        attempt: 1,
+        at_ms,
+        secret_hash: SECRET.to_vec(),
+        submission: "driver-1".to_owned(),
+        waits_for: "memory".to_owned(),
+        ..BatchLaunch::default()
+    };
+    Kind::LaunchBatch(LaunchBatch {
+        batch,
+        launch: Some(launch),
+    })
+}
+
+fn unplaced(bench: &Bench, since_ms: u64) -> Vec<u64> {
+    let unplaced = bench.registry.unplaced_batches(since_ms);
+    unplaced.iter().map(|batch| batch.batch).collect()
+}
+
+#[test]
+fn one_large_driver_without_a_machine_does_not_block_others_forever() {
+    let mut bench = bench();
+    accepted_of(&mut bench, "ann");
+    bench.done(waits(1, 1_000));
+    let submitted_ms = bench.now + 5_000;
+    bench.now = submitted_ms;
+    accepted_of(&mut bench, "bob");
+    assert_eq!(
+        unplaced(&bench, submitted_ms - 1),
+        [0_u64; 0],
+        "it may still start"
+    );
+    assert_eq!(unplaced(&bench, submitted_ms + 1_000), [1]);
+}
+
 #[test]
 fn drivers_without_a_machine_do_not_block_others_forever() {
     let mut bench = bench();
-    let waits = |batch: u64, at_ms: u64| {
-        let launch = BatchLaunch {
-            attempt: 1,
-            at_ms,
-            secret_hash: SECRET.to_vec(),
-            submission: "driver-1".to_owned(),
-            waits_for: "memory".to_owned(),
-            ..BatchLaunch::default()
-        };
-        Kind::LaunchBatch(LaunchBatch {
-            batch,
-            launch: Some(launch),
-        })
-    };
-    let unplaced = |bench: &Bench, since_ms: u64| -> Vec<u64> {
-        let unplaced = bench.registry.unplaced_batches(since_ms);
-        unplaced.iter().map(|batch| batch.batch).collect()
-    };
     for batch in 1..=4 {
         accepted_of(&mut bench, "ann");
         bench.done(waits(batch, 1_000 + batch));

@@ -56,19 +56,19 @@ pub fn serve_http(
 }
 
 async fn serve(
-    mut incoming: Connections,
+    mut connections: Connections,
     router: Router,
     options: HttpServerOptions,
     closing: CancellationToken,
 ) {
     let builder = builder(options.header_bytes);
     let graceful = GracefulShutdown::new();
-    let mut connections = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     loop {
         tokio::select! {
             () = closing.cancelled() => break,
-            Some(_) = connections.join_next() => {}
-            Some(Ok(connection)) = incoming.next() => {
+            Some(_) = tasks.join_next() => {}
+            Some(Ok(connection)) = connections.next() => {
                 let exchanges = Exchanges::default();
                 let service = with_peer(router.clone(), connection.connect_info(), exchanges.clone());
                 let stream = TimedWrites::new(connection, options.stalled_reader);
@@ -77,7 +77,7 @@ async fn serve(
                     .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service))
                     .into_owned();
                 let connection = graceful.watch(connection);
-                connections.spawn(async move {
+                tasks.spawn(async move {
                     if let Err(error) = connection.await {
                         tracing::debug!(%error, "a connection ended early");
                     }
@@ -85,14 +85,14 @@ async fn serve(
             }
         }
     }
-    drop(incoming);
+    drop(connections);
     if timeout(options.shutdown_grace, graceful.shutdown())
         .await
         .is_err()
     {
         tracing::warn!("requests were cut off: they did not end in time");
     }
-    connections.shutdown().await;
+    tasks.shutdown().await;
 }
 
 /// Adds the client of the connection to each request, and notes when a request begins and ends.

@@ -32,6 +32,7 @@ const HANDSHAKE_RECORD: u8 = 22;
 /// Plain TCP, or any other socket: one with TLS, or a simulated one.
 pub(super) type Stream = Either<TcpStream, Box<dyn Socket>>;
 
+/// A stream of bytes in both directions.
 pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}

@@ -82,11 +82,20 @@ public final class BatchDriver {
   }
 
   public static void main(String[] args) throws Exception {
-    BatchDriver driver = new BatchDriver(args[0], List.of(args[1].split(",")), args.length > 2 ? args[2] : null);
+    boolean isReplacement = args.length > 2;
+    BatchDriver driver = new BatchDriver(args[0], List.of(args[1].split(",")), isReplacement ? args[2] : null);
     driver.program = BatchProgram.ofKilledDriver(driver.folder);
     driver.inBackground("libra-parent", driver::endWithParent);
-    JsonNode admission = driver.untilAnswered(driver.report("starting"), ADMISSION_WITHIN_MS);
-    if (admission == null || !admission.path("wanted").asBoolean()) {
+    // The killed driver may have been admitted. Then nobody else can report the end of its program.
+    long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
+    JsonNode admission = driver.untilAnswered(driver.report("starting"), withinMs);
+    if (admission == null) {
+      LOG.warn("no coordinator has answered");
+      driver.stop();
+      driver.guard.release();
+      System.exit(0);
+    }
+    if (!admission.path("wanted").asBoolean()) {
       LOG.info("Libra does not want this driver: another one runs the batch, or the batch has ended");
       driver.stop();
       driver.leave();
@@ -137,10 +146,17 @@ public final class BatchDriver {
       }
     }
     hasEnded = true;
-    leave();
+    if (isWanted) {
+      guard.release();
+    } else {
+      leave();
+    }
   }
 
-  /** Libra needs nothing of this driver any more. */
+  /**
+   * Deletes the batch's files. Call this only when Libra admits this driver no more: without the files, a replacement would
+   * start the program again.
+   */
   private void leave() {
     guard.release();
     BatchProgram.clean(folder);
@@ -173,7 +189,8 @@ public final class BatchDriver {
 
   /** Returns without the file if the batch must stop. */
   private void download(JsonNode file, Path to) throws IOException, InterruptedException {
-    for (int attempt = 1; !isStopped; attempt++) {
+    int failures = 0;
+    while (!isStopped) {
       try {
         coordinators.download(file.path("url").asText(), to, MAX_SILENCE, () -> isStopped);
         if (!sha256(to).equalsIgnoreCase(file.path("sha256").asText())) {
@@ -181,10 +198,12 @@ public final class BatchDriver {
         }
         return;
       } catch (IOException error) {
-        if (attempt == MAX_DOWNLOADS) {
+        // Failures do not count while all coordinators are away: the admission is final, so nobody else can run the batch.
+        boolean isLibraUp = coordinators.post(path, report("running")) != null;
+        if (isLibraUp && ++failures == MAX_DOWNLOADS) {
           throw new IOException("cannot get " + to.getFileName() + ": " + error.getMessage(), error);
         }
-        Clock.sleep(PAUSE_MS * attempt);
+        Clock.sleep(PAUSE_MS * (failures + 1));
       }
     }
   }

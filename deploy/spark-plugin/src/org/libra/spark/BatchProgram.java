@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import java.io.File;
 import java.io.IOException;
 import java.io.OutputStream;
+import java.io.UncheckedIOException;
 import java.lang.ProcessBuilder.Redirect;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -104,6 +105,14 @@ final class BatchProgram {
 
   /** Waits for the end. Returns the exit code; 128 + n if signal n has ended the program; {@link #LOST}. */
   int await() throws IOException {
+    int exitCode = awaitExitCode();
+    // Python can outlive its JVM. So if end() is at work, this waits until all processes have ended.
+    synchronized (this) {
+      return exitCode;
+    }
+  }
+
+  private int awaitExitCode() throws IOException {
     long goneSince = 0;
     while (true) {
       Path exit = folder.resolve("exit");
@@ -143,15 +152,16 @@ final class BatchProgram {
     }
   }
 
-  /** Ends the program: asks it first, and then kills it with all its processes. */
-  void end() {
+  /** Ends all processes of the program: asks them first, and then kills them. */
+  synchronized void end() {
     ProcessHandle script = process();
     if (script == null) {
       return;
     }
     List<ProcessHandle> all = processes(script);
     LOG.info("ending {} processes of the batch", all.size());
-    script.children().forEach(ProcessHandle::destroy);
+    // Spark does not pass the signal on to Python.
+    all.forEach(ProcessHandle::destroy);
     long until = Clock.now() + END_WITHIN_MS;
     while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.now() < until) {
       Clock.sleep(POLL_MS);
@@ -165,10 +175,10 @@ final class BatchProgram {
 
   /** Deletes the files of a program that has ended, and the folder if it is empty then. */
   static void clean(Path folder) {
-    for (String name : List.of("started", "program", "conf", "log", "pid", "exit", "application", "driver.log", "driver.out")) {
+    for (String name : List.of("program", "conf", "log", "pid", "exit", "application", "driver.log", "driver.out", "started")) {
       try (Stream<Path> all = Files.walk(folder.resolve(name))) {
         all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
-      } catch (IOException noSuchFile) {
+      } catch (IOException | UncheckedIOException noSuchFile) {
         LOG.debug("nothing to delete", noSuchFile);
       }
     }

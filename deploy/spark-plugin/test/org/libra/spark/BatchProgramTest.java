@@ -34,17 +34,18 @@ final class BatchProgramTest {
     assertFalse(Files.exists(folder));
   }
 
+  /** As Python does, the child outlives its parent. It needs a second to clean up. */
   @Test
-  void aProgramIsEndedWithItsChildren() throws IOException {
-    BatchProgram program = start("sleep 600 & sleep 600");
-    while (!Files.exists(BatchProgram.log(folder))) {
+  void aProgramHasEndedOnlyWhenItsChildrenHave() throws IOException {
+    Path work = BatchProgram.workFolder(folder);
+    String child = "trap \"sleep 1; touch cleaned; exit\" TERM; touch ready; while :; do sleep 0.1; done";
+    BatchProgram program = start("sh -c '" + child + "' & wait");
+    while (!Files.exists(work.resolve("ready"))) {
       BatchProgram.Clock.sleep(10);
     }
-    BatchProgram.Clock.sleep(300);
-    program.end();
+    new Thread(program::end).start();
     assertEquals(128 + 15, program.await());
-    long left = ProcessHandle.allProcesses().filter(it -> it.info().commandLine().orElse("").contains(folder.toString())).count();
-    assertEquals(0, left);
+    assertTrue(Files.exists(work.resolve("cleaned")));
   }
 
   /** On a busy machine, the process id is written late. */
