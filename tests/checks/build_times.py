@@ -9,6 +9,7 @@ The exit code is 1 if the limit is missed.
 
 import argparse
 import json
+import os
 import signal
 import statistics
 import subprocess
@@ -21,7 +22,7 @@ from pathlib import Path
 CHECKOUT = Path(__file__).resolve().parents[2]
 # Each commit, with the file of a port that gets a new line.
 COMMITS = {"28e2b26": "coordinator/src/flight/mod.rs", "HEAD": "coordinator/ports/flight/src/lib.rs"}
-REBUILDS = 3
+REBUILDS = 9
 
 
 def has_answer():
@@ -33,7 +34,7 @@ def has_answer():
         return False
 
 
-def first_s(clone, _port):
+def first_s(clone):
     began = time.monotonic()
     with subprocess.Popen(["cargo", "dev"], cwd=clone, stdout=subprocess.DEVNULL) as dev:
         try:
@@ -46,31 +47,41 @@ def first_s(clone, _port):
             dev.send_signal(signal.SIGINT)
 
 
-def rebuild_s(clone, port):
-    times = []
-    for number in range(REBUILDS + 1):
-        with open(clone / port, "a") as file:
-            file.write(f"const _: u32 = {number};\n")
-        began = time.monotonic()
-        subprocess.run(["cargo", "build", "--quiet"], cwd=clone, check=True)
-        times.append(time.monotonic() - began)
-    # The first build compiles everything.
-    return statistics.median(times[1:])
+def rebuild_s(clone, port, number):
+    with open(clone / port, "a") as file:
+        file.write(f"const _: u32 = {number};\n")
+    # Otherwise this build would wait while the disk writes the files of the previous one.
+    os.sync()
+    began = time.monotonic()
+    subprocess.run(["cargo", "build", "--quiet"], cwd=clone, check=True)
+    return time.monotonic() - began
+
+
+def first_times(clones):
+    return [[first_s(clone)] for clone in clones]
+
+
+def rebuild_times(clones):
+    """The clones take turns, because the speed of a machine changes from minute to minute."""
+    turns = [[rebuild_s(*pair, number) for pair in zip(clones, COMMITS.values())] for number in range(REBUILDS + 1)]
+    # The first turn compiles everything.
+    return list(zip(*turns[1:]))
 
 
 def main():
-    measures = {"first": (first_s, 0.75), "rebuild": (rebuild_s, 0.5)}
+    measures = {"first": (first_times, 0.75), "rebuild": (rebuild_times, 0.5)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("measure", choices=measures)
     measure, limit = measures[parser.parse_args().measure]
-    times = []
-    for commit, port in COMMITS.items():
-        with tempfile.TemporaryDirectory() as clone:
+    with tempfile.TemporaryDirectory() as folder:
+        clones = [Path(folder, commit) for commit in COMMITS]
+        for clone in clones:
             subprocess.run(["git", "clone", "--quiet", CHECKOUT, clone], check=True)
-            subprocess.run(["git", "checkout", "--quiet", commit], cwd=clone, check=True)
-            times.append(measure(Path(clone), port))
-        print(f"{commit}: {times[-1]:.1f} s", flush=True)
-    ratio = times[1] / times[0]
+            subprocess.run(["git", "checkout", "--quiet", clone.name], cwd=clone, check=True)
+        times = measure(clones)
+    for commit, seconds in zip(COMMITS, times):
+        print(f"{commit}: {statistics.median(seconds):.1f} s (from {min(seconds):.1f} to {max(seconds):.1f})")
+    ratio = statistics.median(times[1]) / statistics.median(times[0])
     print(f"{ratio:.2f} times as long; at most {limit}")
     return ratio > limit
 
