@@ -22,6 +22,9 @@ async fn real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> 
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.endpoint)
         .profile(Profile::Patient)
+        // A request waits only 2 s for a leader, and Superset does not repeat it. So elections keep their usual speed.
+        .set("libra.cluster.heartbeat-ms", 100)
+        .set("libra.cluster.election-ms", "[300, 600]")
         .set("libra.security.authentication", "token")
         .set("libra.bootstrap-token", ADMIN_TOKEN);
     let mut cluster = cluster.start().await?;
