@@ -102,8 +102,8 @@ impl Node {
         Self::run(options, connector, opened).await
     }
 
-    /// Starts Raft on an open store. The future is boxed, because an `async fn` is compiled in each crate that awaits it,
-    /// and this one contains all of openraft.
+    /// Starts Raft on an open store. An `async fn` is compiled in each crate that awaits it. This function returns a
+    /// boxed future, so openraft is compiled only here.
     fn run(
         options: Options,
         connector: Arc<dyn Connector>,

@@ -34,8 +34,9 @@ const MAX_QUESTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum time between two questions about the cluster's machines, and the timeout of each question.
 const MACHINES_INTERVAL: Duration = Duration::from_secs(10);
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
-/// A new leader deletes the pods of at most this many batches, which ended within this many milliseconds.
+/// A new leader deletes the pods of at most this many ended batches.
 const MAX_LEFTOVERS: usize = 64;
+/// A new leader ignores batches that ended more than this many milliseconds ago.
 const LEFTOVER_AGE_MS: u64 = 3_600_000;
 
 /// Gives drivers to batches while this node is the leader. Never returns.
@@ -132,7 +133,7 @@ impl Keeper {
         }
     }
 
-    /// Watches the drivers of the previous leader. That leader may also have left the pods of the batches that ended last.
+    /// Watches the drivers of the previous leader, and deletes the pods that it may have left.
     fn take_over_drivers(&mut self) {
         let since_ms = self
             .launcher

@@ -1,4 +1,4 @@
-//! A gRPC server on the connections of a port.
+//! Serves gRPC calls on the connections of a port.
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -17,7 +17,7 @@ const HTTP2_MAX_HEADER_BYTES: u32 = 256 << 10;
 /// Serves `routes` until `closing` is cancelled, then waits for the open calls. `server` has the port's settings for
 /// HTTP/2. Each call gets the [`Peer`](super::tls::Peer) of its connection as an extension.
 ///
-/// The headers of a call may have up to `header_bytes`, as in REST, because tokens of identity providers can be long.
+/// The server refuses a call if its headers have more than `header_bytes` bytes.
 pub fn serve_grpc(
     port: Port,
     connections: Connections,

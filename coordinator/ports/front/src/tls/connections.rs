@@ -29,7 +29,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The first byte of every TLS connection: RFC 8446, 5.1.
 const HANDSHAKE_RECORD: u8 = 22;
 
-/// Plain TCP, or any other socket: one with TLS, or a simulated one.
+/// A connection uses plain TCP or a boxed socket. TLS and simulations use the boxed one.
 pub(super) type Stream = Either<TcpStream, Box<dyn Socket>>;
 
 /// A stream of bytes in both directions.
@@ -119,7 +119,7 @@ impl Connections {
         Self(ready.boxed())
     }
 
-    /// The connections of a simulated network. They have no TLS and no limits.
+    /// Accepts connections from a simulated network, without TLS and without limits.
     pub fn simulated<S>(sockets: impl futures::Stream<Item = S> + Send + 'static) -> Self
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,

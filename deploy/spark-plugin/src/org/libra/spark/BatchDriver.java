@@ -154,8 +154,8 @@ public final class BatchDriver {
   }
 
   /**
-   * Deletes the batch's files. Call this only when Libra admits this driver no more: without the files, a replacement would
-   * start the program again.
+   * Deletes the batch's files. Call this only when Libra no longer wants this driver. Without the files, a replacement
+   * would start the program again.
    */
   private void leave() {
     guard.release();

@@ -32,7 +32,7 @@ final class BatchDriverTest {
   private final AtomicInteger downloads = new AtomicInteger();
   private final CompletableFuture<JsonNode> end = new CompletableFuture<>();
 
-  /** Admits the driver, and is then away until the driver has tried to download its file often enough. */
+  /** Admits the driver. Then answers 503 until {@link #DOWNLOADS_IN_OUTAGE} downloads have failed. */
   private void answer(HttpExchange exchange) throws IOException {
     boolean isDownload = exchange.getRequestMethod().equals("GET");
     JsonNode report = new ObjectMapper().readTree(exchange.getRequestBody());

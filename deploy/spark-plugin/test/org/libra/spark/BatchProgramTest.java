@@ -34,7 +34,7 @@ final class BatchProgramTest {
     assertFalse(Files.exists(folder));
   }
 
-  /** As Python does, the child outlives its parent. It needs a second to clean up. */
+  /** The child process outlives its parent by a second, as Python can outlive its JVM. */
   @Test
   void aProgramHasEndedOnlyWhenItsChildrenHave() throws IOException {
     Path work = BatchProgram.workFolder(folder);
