@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the files of deploy/ without running them, in seconds and without root: Dockerfiles, YAML,
+# Checks the files of deploy/ without running them, in seconds and without root: Dockerfiles and their contexts, YAML,
 # shell scripts, the unit of systemd, and the Helm chart with the value sets in its ci/.
 #
 #   deploy/check/files.sh [path of a libra binary]
@@ -16,6 +16,9 @@ python_tools
 
 step "Dockerfiles"
 hadolint "$DEPLOY/Dockerfile" "$DEPLOY/spark/Dockerfile"
+
+step "build contexts"
+"$PYTHON" "$HERE/context.py"
 
 step "YAML"
 yamllint --strict -c "$HERE/yamllint.yaml" "$DEPLOY"/*.y*ml "$HERE/yamllint.yaml" \
