@@ -49,7 +49,9 @@ libra:
   session:
     # SHARED: one Spark session for all; ISOLATED: one for each session id.
     mode: SHARED
-    # Maximum number of sessions in the whole cluster; closed and failed ones do not count.
+    # SHARED mode: `default` is one session (shared) or each user's own (per-user); unset: per-user if users log in.
+    # default:
+    # Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead.
     max-sessions: 10
     # Idle time after which a session is closed; 0 = never; the shared session is never closed.
     timeout-minutes: 30

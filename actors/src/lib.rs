@@ -8,6 +8,7 @@
 //! - [`scheduler`]: grants slots to waiting statements, by the rules of [`fair`].
 //! - [`reaper`]: enforces timeouts and retention.
 //! - [`spark`]: the Spark Connect client.
+//! - [`watchdog`]: ends the process if a task panics that no actor supervises.
 //! - [`ports`]: traits for the registry, the result store and other services.
 //!
 //! **Invariant:** this crate does not depend on consensus, disk access or an HTTP server. It uses them only
@@ -32,6 +33,7 @@ pub mod session;
 pub mod spark;
 pub mod statement;
 pub mod supervisor;
+pub mod watchdog;
 
 pub use dial::Dial;
 pub use registry_clock::Estimate;

@@ -116,6 +116,10 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// Endpoints with queued statements or taken slots.
     fn endpoints_in_use(&self) -> Vec<String>;
 
+    /// Endpoints whose statements may be able to start after a change on another endpoint, because the limit of a pool
+    /// holds for all endpoints together.
+    fn endpoints_waiting_for_pools(&self) -> Vec<String>;
+
     /// Queued statements and taken slots of one endpoint.
     fn demand(&self, endpoint: &str) -> EndpointDemand;
 

@@ -6,6 +6,7 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use crate::ports::{Feed, RegistryPort};
+use crate::watchdog::exit_on_panic;
 
 /// Dropping this value tells the pump that the actor has handled the batch.
 #[derive(Debug)]
@@ -29,7 +30,7 @@ pub(crate) fn start<M: Message>(
     wrap: fn(Feed, Handled) -> M,
 ) -> AbortOnDrop {
     let (mut feed, to) = (registry.subscribe(), to.clone());
-    let task = tokio::spawn(async move {
+    let task = tokio::spawn(exit_on_panic("actor-feed", async move {
         let mut item = Feed::Lagged;
         loop {
             let closed = item == Feed::Closed;
@@ -41,6 +42,6 @@ pub(crate) fn start<M: Message>(
             let _ = done.await;
             item = feed.next().await;
         }
-    });
+    }));
     AbortOnDrop(task.abort_handle())
 }

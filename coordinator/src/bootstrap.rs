@@ -86,7 +86,15 @@ pub(crate) async fn ensure_shared_session(
     };
     match registry.propose(command::Kind::CreateSession(create)).await {
         Proposed::Applied(_) => Ok(()),
-        Proposed::Rejected(rejection) if rejection.code() == RejectionCode::SessionTaken => Ok(()),
+        // The session exists already, or `session.default` has just been changed to `per-user`.
+        Proposed::Rejected(rejection)
+            if matches!(
+                rejection.code(),
+                RejectionCode::SessionTaken | RejectionCode::ModeShared
+            ) =>
+        {
+            Ok(())
+        }
         other => into_result("creating the shared session", other),
     }
 }

@@ -155,6 +155,9 @@ pub enum FatalError {
     /// A thread of the store panicked. Callers that wait for this thread would never get an answer.
     #[error("panic in thread {thread}")]
     Panic { thread: &'static str },
+    /// A task panicked that runs as long as the node.
+    #[error("panic in task {task}")]
+    TaskPanic { task: &'static str },
     /// Raft has stopped on its own.
     #[error("raft has stopped: {reason}")]
     Raft { reason: String },

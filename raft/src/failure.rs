@@ -1,16 +1,33 @@
-//! Notices when openraft's core ends. A node cannot work without the core, so it must stop.
+//! Notices when openraft's core ends, or a task of this crate panics. A node cannot work without them, so it must stop.
 //!
 //! **Invariant:** if openraft's core ends on its own, even by a panic, the [`FatalHook`] is called. The metrics cannot
 //! show a panic: openraft publishes none after it, and the last metrics look healthy.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use openraft::async_runtime::WatchReceiver;
+use tokio::task::JoinHandle;
 
 use crate::error::FatalError;
 use crate::handle::Inner;
 use crate::metrics::failure;
 use crate::options::FatalHook;
+
+/// Starts a task that the node cannot work without. If the task panics, the fatal hook is called.
+pub(crate) fn spawn(
+    name: &'static str,
+    on_fatal: &FatalHook,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> JoinHandle<()> {
+    let on_fatal = on_fatal.clone();
+    tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |ended| {
+        if ended.is_err() {
+            on_fatal.call(&FatalError::TaskPanic { task: name });
+        }
+    }))
+}
 
 /// Calls the fatal hook if openraft's core ends although nobody has stopped it.
 pub(crate) async fn watch_failure(inner: Arc<Inner>, on_fatal: FatalHook) {
@@ -70,6 +87,17 @@ mod tests {
         let message = timeout(SOON, fatal.recv()).await.unwrap().unwrap();
         assert_eq!(message, "raft has stopped: its core has panicked");
         assert!(handle.inner().is_stopped());
+    }
+
+    #[tokio::test]
+    async fn a_task_that_panics_is_fatal() {
+        let (message, mut fatal) = mpsc::unbounded_channel();
+        let hook = FatalHook::new(move |error| message.send(error.to_string()).unwrap());
+        spawn("returns", &hook, async {}).await.unwrap();
+        spawn("writes", &hook, async { panic!("a fault") })
+            .await
+            .unwrap();
+        assert_eq!(fatal.try_recv().unwrap(), "panic in task writes");
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::error::{FormError, StartError};
-use crate::failure::watch_failure;
+use crate::failure::{spawn, watch_failure};
 use crate::formation::{self, FormationTask};
 use crate::handle::{Handle, Inner, ReadQueue, Writer, serve_reads, watch_leadership};
 use crate::membership;
@@ -167,15 +167,32 @@ impl Node {
         };
         let former = FormationTask::new(Arc::clone(&inner), &options);
         let configured = options.peers.keys().copied().collect();
+        let fatal = &options.on_fatal;
         let tasks = vec![
-            tokio::spawn(shortener.run()),
-            tokio::spawn(watch_failure(Arc::clone(&inner), options.on_fatal.clone())),
-            tokio::spawn(watch_leadership(Arc::clone(&inner), options.heartbeat)),
-            tokio::spawn(membership::care(Arc::clone(&inner), configured)),
-            tokio::spawn(membership::hand_over_when_full(Arc::clone(&inner))),
-            tokio::spawn(former.run(options.on_fatal.clone())),
-            tokio::spawn(reading),
-            tokio::spawn(writing),
+            spawn("log-shortener", fatal, shortener.run()),
+            spawn(
+                "raft-failure",
+                fatal,
+                watch_failure(Arc::clone(&inner), fatal.clone()),
+            ),
+            spawn(
+                "raft-leadership",
+                fatal,
+                watch_leadership(Arc::clone(&inner), options.heartbeat),
+            ),
+            spawn(
+                "membership",
+                fatal,
+                membership::care(Arc::clone(&inner), configured),
+            ),
+            spawn(
+                "full-disk",
+                fatal,
+                membership::hand_over_when_full(Arc::clone(&inner)),
+            ),
+            spawn("formation", fatal, former.run(fatal.clone())),
+            spawn("reads", fatal, reading),
+            spawn("writes", fatal, writing),
         ];
         Ok(Self {
             service: service::service(&inner, options.max_message_bytes()),

@@ -303,3 +303,111 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> Result<()> {
+    let stubs = [
+        StubSpark::start(Settings::default()).await?,
+        StubSpark::start(Settings::default()).await?,
+    ];
+    let [first, second] = [0, 1].map(|n: usize| stubs[n].connection_string());
+    let libra = Libra::on(&format!("{first},{second}"))
+        .set("libra.session.mode", "ISOLATED")
+        .start()
+        .await?;
+    let api = &libra.api;
+    until_endpoint_state(api, &first, "UP").await?;
+    until_endpoint_state(api, &second, "UP").await?;
+    for (session, endpoint) in [("a", &first), ("b", &second)] {
+        assert_eq!(
+            &endpoint_of_new_session(api, session, LONG_RUNNING).await?,
+            endpoint
+        );
+        until_running(api, session, 1).await?;
+    }
+    let pool =
+        serde_json::json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 1});
+    let put = api.request(reqwest::Method::PUT, "pools/one").json(&pool);
+    api.send(put).await?.expect(&[201])?;
+
+    let mut jobs = Vec::new();
+    for (n, session) in ["a", "a", "a", "b", "b"].into_iter().enumerate() {
+        let directive = if n == 0 { LONG_RUNNING } else { "delay_ms=50" };
+        let submit = Submit {
+            pool: Some("one".to_owned()),
+            ..Submit::sql(format!("/* stub: {directive} */ SELECT {n}"))
+        };
+        jobs.push(api.submit(session, &submit).await?.job_id);
+    }
+    let waiting = api.statement(&jobs[3]).await?.waiting_for;
+    assert_eq!(waiting.map(|it| it.reason), Some(WaitReason::PoolLimit));
+    api.cancel("a", &jobs[0]).await?;
+
+    // The two servers take turns, and each statement starts when one on the other server has ended.
+    let mut before = api.ended(&jobs[0], TIME_LIMIT).await?;
+    for n in [3, 1, 4, 2] {
+        let ended = api.ended(&jobs[n], TIME_LIMIT).await?;
+        assert_eq!(ended.state, State::Succeeded);
+        assert!(
+            ended.started_at >= before.completed_at,
+            "{before:?} {ended:?}"
+        );
+        before = ended;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    let node = Libra::on(&stub.connection_string()).start().await?;
+    let grpc = format!("127.0.0.1:{}", node.grpc());
+    let admin = async |line: &str| {
+        let words = ["admin", "--endpoint", &grpc].into_iter();
+        libra(&words.chain(line.split(' ')).collect::<Vec<_>>())
+            .await?
+            .expect(0)
+    };
+    let changed = admin("settings set session.max-sessions 50").await?.err;
+    assert!(
+        changed.contains("has no effect in SHARED mode"),
+        "{changed}"
+    );
+    admin("settings set limits.client-sessions 50").await?;
+    let status = admin("status").await?.out;
+    assert!(
+        status.contains("0 of 50 (limits.client-sessions), and the shared one"),
+        "{status}"
+    );
+
+    // Without a login, the name in the request selects the user's session.
+    admin("settings set session.default per-user").await?;
+    for user in ["ann", "bob"] {
+        let submit = Submit {
+            user: Some(user.to_owned()),
+            ..Submit::sql("SELECT 1")
+        };
+        let ended = node.api.run("default", &submit, TIME_LIMIT).await?;
+        assert_eq!(
+            (ended.state, ended.session_id),
+            (State::Succeeded, format!("default@{user}"))
+        );
+    }
+    until("the shared session to be closed", TIME_LIMIT, || async {
+        Ok(admin("status")
+            .await?
+            .out
+            .contains("2 of 50 (limits.client-sessions)\n"))
+    })
+    .await?;
+    admin("settings set session.default shared").await?;
+    let ended = node
+        .api
+        .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
+        .await?;
+    assert_eq!(
+        (ended.state, ended.session_id.as_str()),
+        (State::Succeeded, "default")
+    );
+    Ok(())
+}

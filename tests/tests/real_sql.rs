@@ -188,3 +188,17 @@ async fn values_for_markers_reach_spark_with_their_type() -> Result<()> {
     ensure!(ended.expect(0)?.out == "b\n42\n");
     Ok(())
 }
+
+#[tokio::test]
+async fn libra_sql_draws_no_table_after_ddl() -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let coordinator = Libra::on(&spark.endpoint).start().await?;
+    let url = coordinator.api.base();
+    // These two formats show rows while the statement still runs.
+    for format in ["table", "csv"] {
+        let ddl = "CREATE TEMP VIEW v AS SELECT 1; CACHE TABLE c AS SELECT reflect('java.lang.Thread', 'sleep', 1200L)";
+        let ended = libra(&["sql", "--url", url, "--format", format, ddl]).await?;
+        assert_eq!(ended.expect(0)?.out, "", "{format}");
+    }
+    Ok(())
+}

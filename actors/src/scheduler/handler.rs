@@ -75,6 +75,7 @@ async fn changed(me: &Me, state: &mut State, changes: &[Change], handled: &Arc<H
     for endpoint in jobs.keys() {
         ensure(me, state, endpoint).await;
     }
+    let waiting = state.registry.endpoints_waiting_for_pools();
     for (endpoint, arbiter) in state.arbiters.iter() {
         let jobs = jobs.remove(endpoint).unwrap_or_default();
         let changes = Changes {
@@ -83,7 +84,7 @@ async fn changed(me: &Me, state: &mut State, changes: &[Change], handled: &Arc<H
             sessions: Arc::clone(&sessions),
             settings: changed.settings,
         };
-        if !changes.is_empty() {
+        if !changes.is_empty() || waiting.contains(endpoint) {
             let _ = arbiter.cast(arbiter::Message::Changed(changes, Arc::clone(handled)));
         }
     }

@@ -231,11 +231,9 @@ impl Watcher {
                 }
                 None
             }
+            // The operation has never reached Spark, so the statement can end. The client may send it again.
             Some(OperationState::Unknown) if has_left && forwarded.reattachable => {
-                // The operation has never reached Spark, so the statement can end. But below feature level 10, ending
-                // the statement would keep the client from sending the operation again. To check the level, propose an
-                // update that changes nothing. Levels below 10 refuse such an update.
-                self.note(false, None).await.then(never_ran)
+                Some(never_ran())
             }
             state => state.and_then(end_of),
         };
@@ -244,18 +242,15 @@ impl Watcher {
     }
 
     /// Records in the registry that the operation no longer needs a slot, or which streaming query it has
-    /// started. Returns whether the registry has accepted this.
-    async fn note(&self, is_finished: bool, streaming_query: Option<StreamingQuery>) -> bool {
+    /// started.
+    async fn note(&self, is_finished: bool, streaming_query: Option<StreamingQuery>) {
         let update = command::Kind::UpdateOperation(UpdateOperation {
             job: self.statement.job,
             is_finished,
             streaming_query,
         });
         // The next check repeats an update that was not committed.
-        matches!(
-            self.ports.registry.propose(update).await,
-            Proposed::Applied(_)
-        )
+        let _ = self.ports.registry.propose(update).await;
     }
 
     /// Commits the end. Returns `None` if the outcome is unknown.

@@ -20,6 +20,7 @@ use crate::registry_clock::RegistryClock;
 use crate::restart::RestartPolicy;
 use crate::scheduler::{self, Scheduler};
 use crate::statement::Ports;
+use crate::watchdog::exit_on_panic;
 
 use super::options::NodeOptions;
 use super::roster::{Part, Roster, Step};
@@ -158,7 +159,7 @@ impl Actor for Root {
 /// change.
 fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> AbortOnDrop {
     let (mut leadership, me) = (registry.leadership(), me.clone());
-    let task = tokio::spawn(async move {
+    let task = tokio::spawn(exit_on_panic("leadership", async move {
         loop {
             let term = *leadership.borrow_and_update();
             if me.cast(Message::Leadership(term)).is_err() {
@@ -170,7 +171,7 @@ fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> Abo
                 return;
             }
         }
-    });
+    }));
     AbortOnDrop(task.abort_handle())
 }
 

@@ -408,6 +408,10 @@ impl RegistryPort for FakeRegistry {
         Vec::new()
     }
 
+    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn demand(&self, _endpoint: &str) -> EndpointDemand {
         EndpointDemand {
             slots: 0,

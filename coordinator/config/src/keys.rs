@@ -16,7 +16,9 @@ use super::parse::{
     scheduling_mode, whole, word,
 };
 use super::ports::{PORTS, Port};
-use super::settings::{AuditedSql, Authentication, Config, LogFormat, Node, RIGHTS_MODES, Secret};
+use super::settings::{
+    AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, Node, RIGHTS_MODES, Secret,
+};
 
 /// The kind of value that a key takes, with the function that stores the value in [`Config`].
 #[derive(Clone, Copy)]
@@ -258,10 +260,15 @@ static OTHER_KEYS: &[Key] = &[
             )
         },
     ),
+    unset(
+        "libra.session.default",
+        "SHARED mode: `default` is one session (shared) or each user's own (per-user); unset: per-user if users log in",
+        |c, v| put(&mut c.session.default, word(v, &DEFAULT_SESSIONS)),
+    ),
     one(
         "libra.session.max-sessions",
         "10",
-        "Maximum number of sessions in the whole cluster; closed and failed ones do not count",
+        "Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead",
         |c, v| put(&mut c.session.max_sessions, whole(v, 1, 1_000_000)),
     ),
     one(

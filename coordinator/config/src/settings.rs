@@ -5,7 +5,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use libra_proto::registry::{Members, Mode, PoolRecord, RightsMode, SchedulingMode};
+use libra_proto::registry::{
+    DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode,
+};
 use libra_proto::types::{Address, NodeId};
 
 use super::catalog::Catalog;
@@ -73,6 +75,8 @@ pub struct Cluster {
 pub struct Session {
     /// SHARED = one Spark session for all users, ISOLATED = one for each session id. Never unspecified.
     pub mode: Mode,
+    /// What the session name `default` means in SHARED mode. Unspecified if the node's configuration does not say it.
+    pub default: DefaultSession,
     /// Maximum number of sessions in the cluster. Closed and failed sessions do not count.
     pub max_sessions: u32,
     /// Idle time after which a session is closed; `None` = never.
@@ -234,6 +238,12 @@ pub(super) const RIGHTS_MODES: [(&str, RightsMode); 3] = [
     ("on", RightsMode::On),
 ];
 
+/// The values of `libra.session.default`.
+pub(super) const DEFAULT_SESSIONS: [(&str, DefaultSession); 2] = [
+    ("shared", DefaultSession::Shared),
+    ("per-user", DefaultSession::PerUser),
+];
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Audit {
     /// File of the audit log. `None` = no audit log.
@@ -389,6 +399,19 @@ impl Config {
             master: Some(master),
             ..launch.clone()
         })
+    }
+
+    /// The value of `session.default` for a new cluster whose configuration has none: `per-user` if users log in.
+    pub(super) fn usual_default_session(&self) -> DefaultSession {
+        let users_log_in = match &self.security.authentication {
+            Some(methods) => !methods.is_empty(),
+            None => !self.listens_on_loopback(),
+        };
+        if users_log_in {
+            DefaultSession::PerUser
+        } else {
+            DefaultSession::Shared
+        }
     }
 
     /// Whether all ports listen on loopback addresses, so that only programs on this machine can connect.

@@ -167,14 +167,7 @@ impl Service {
         new: NewClientSession,
     ) -> Result<CreateSession, ServiceError> {
         let is_shared = self.mode(caller).await? != Mode::Isolated;
-        let idle = self.config().session.idle_timeout;
-        let idle = idle.map(|idle| {
-            if is_shared {
-                idle.max(MIN_SHARED_IDLE_TIMEOUT)
-            } else {
-                idle
-            }
-        });
+        let idle = self.client_idle_timeout(is_shared);
         let config = self.config();
         let errors = check_conf(&new.conf, self.launches().then_some(&config.spark));
         if !errors.is_empty() {
@@ -218,6 +211,19 @@ impl Service {
             }),
         }));
         Ok(create)
+    }
+
+    /// The idle timeout of a client's session; `None` = none. `is_shared`: whether the cluster runs in SHARED mode.
+    pub(super) fn client_idle_timeout(&self, is_shared: bool) -> Option<Duration> {
+        let least = if is_shared {
+            MIN_SHARED_IDLE_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
+        self.config()
+            .session
+            .idle_timeout
+            .map(|idle| idle.max(least))
     }
 
     /// The endpoint of the caller's session `host`. Creates the session if it does not exist.

@@ -322,13 +322,14 @@ pub(super) fn member(member: Member) -> admin::Member {
     }
 }
 
-fn totals(registry: &Registry) -> Totals {
+pub(super) fn totals(registry: &Registry) -> Totals {
     let settings = registry.settings().copied().unwrap_or_default();
     let totals = registry.totals();
     Totals {
         live_sessions: registry.live_session_count() as u64,
         max_sessions: registry.max_live_sessions() as u64,
         shared: settings.mode() == Mode::Shared,
+        unlimited_sessions: registry.has_shared_session().into(),
         queued: totals.queued,
         running: totals.running,
         slots_per_endpoint: settings.slots.into(),

@@ -13,7 +13,8 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
-use libra_raft::registry::{FEATURE_LEVEL, Registry};
+use libra_proto::registry::DefaultSession;
+use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
@@ -47,6 +48,7 @@ impl Service {
             lease: Some(self.lease()),
             endpoints: self.diagnosed_endpoints(),
             settings: self.compared_settings(),
+            unchosen_settings: self.view(unchosen_settings),
             settings_version: self.view(version),
             components: self.components(),
             ready: ready.is_ok(),
@@ -224,6 +226,14 @@ impl Service {
             })
             .collect()
     }
+}
+
+/// Keys of the settings that still behave as before an upgrade.
+fn unchosen_settings(registry: &Registry) -> Vec<String> {
+    let is_unchosen = registry.has_shared_session()
+        && registry.feature_level() >= DEFAULT_SESSION_LEVEL
+        && registry.default_session() == DefaultSession::Unspecified;
+    Vec::from_iter(is_unchosen.then(|| "libra.session.default".to_owned()))
 }
 
 fn build() -> Build {

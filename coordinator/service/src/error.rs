@@ -189,8 +189,8 @@ impl ServiceError {
 
     /// The error for a request to create or close a session in SHARED mode, which has only one session.
     pub fn mode_shared() -> Self {
-        let message = "the cluster runs in SHARED mode: its only session is `default`, which cannot \
-                       be created or closed";
+        let message = "the cluster runs in SHARED mode: REST has only the session `default`, which cannot \
+                       be created, and cannot be closed while all users share it";
         Self::new(ErrorCode::ModeShared, message)
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::{Mode, NodeState};
+use libra_proto::registry::NodeState;
 use libra_proto::types::{NodeId, SessionId};
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::Value;
@@ -73,7 +73,7 @@ impl Service {
             None => Err("the registry has no settings yet"),
             // Statements would be refused, because their pool does not exist.
             Some(_) if registry.pools().next().is_none() => Err("the pools are not created yet"),
-            Some(settings) if settings.mode() == Mode::Shared && !has_shared(registry) => {
+            Some(_) if lacks_first_session(registry) => {
                 Err("the shared session is not created yet")
             }
             Some(_) => Ok(()),
@@ -86,7 +86,11 @@ fn is_draining(registry: &Registry, node_id: NodeId) -> bool {
     node.is_some_and(|node| node.state() == NodeState::Draining)
 }
 
-fn has_shared(registry: &Registry) -> bool {
+/// Whether a new cluster still has to create its shared session. A later change of `session.default` must not make all
+/// nodes unready.
+fn lacks_first_session(registry: &Registry) -> bool {
     let id = SHARED_SESSION.parse::<SessionId>();
-    id.is_ok_and(|id| registry.session(&id).is_some())
+    registry.has_shared_session()
+        && !registry.has_accepted_statements()
+        && id.is_ok_and(|id| registry.session(&id).is_none())
 }

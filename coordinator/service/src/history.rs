@@ -8,7 +8,7 @@ use libra_raft::registry::Registry;
 use libra_results::history::{HistoryError, PAGE_CODE_BYTES, RunTime, Search, run_time_ms};
 use libra_results::live::LiveStatus;
 
-use super::session_names::is_in_session;
+use super::session_names::{is_in_session, names_default};
 use super::{Caller, Service, ServiceError, StatementFilter, StatementSnapshot};
 
 /// A page of the list of statements, newest first.
@@ -182,13 +182,15 @@ impl Service {
             match self.view(|it| it.session(&id).map(|it| caller.sees_session(it))) {
                 Some(true) => *name = id,
                 Some(false) => return Err(ServiceError::unknown_session(name).hidden()),
+                // The caller has not used `default` yet, so the list is empty.
+                None if self.view(|registry| names_default(registry, name)) => *name = id,
                 None => return Err(self.unknown_session(name)),
             }
         }
         Ok(filter)
     }
 
-    fn page<'a>(
+    pub(super) fn page<'a>(
         &self,
         registry: &Registry,
         matching: impl Iterator<Item = &'a Arc<StatementRecord>>,

@@ -27,6 +27,7 @@ mod clients;
 mod cluster;
 mod conf;
 mod consensus;
+mod default_session;
 mod diagnosis;
 mod discovery;
 mod endpoints;
@@ -45,6 +46,7 @@ mod moves;
 mod names;
 mod node_identity;
 mod options;
+mod overview;
 pub mod plugin;
 mod plugin_state;
 mod pool_members;
@@ -104,6 +106,7 @@ pub use events::{EventFilter, EventReader};
 pub use health::{ComponentHealth, Health, HealthProbe};
 pub use history::StatementPage;
 pub use jwt::Claims;
+pub use libra_actors::watchdog::exit_on_panic;
 pub use libra_api::{Allowed, FieldError};
 pub use libra_proto::types::PoolName;
 pub use libra_results::history::StatementFilter;
@@ -114,6 +117,7 @@ pub use names::NameQuery;
 pub use node_identity::{Boot, NodeIdentity};
 pub use options::ProcessInfo;
 pub use options::ServiceOptions;
+pub use overview::Overview;
 pub use pools::{PoolChange, PoolSnapshot};
 pub use read_once::{OneTimeResult, already_read};
 use refusals::Refusals;
@@ -207,7 +211,10 @@ impl Service {
             driver_reports: Mutex::default(),
             batch_reports: Mutex::default(),
             spark_operations: SparkOperations::default(),
-            _forwarding: AbortOnDropHandle::new(tokio::spawn(forwarding)),
+            _forwarding: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
+                "change-feed",
+                forwarding,
+            ))),
         };
         Self {
             inner: Arc::new(inner),

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, SparkError, SparkSession};
+use libra_actors::spark::{Client, ClientOptions, SparkError, SparkErrorKind, SparkSession};
 use libra_proto::registry::StatementAccess;
 use libra_proto::types::SessionId;
 use libra_results::texts;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{Caller, ErrorCode, Service, ServiceError};
@@ -59,10 +60,11 @@ impl NameQuery {
 
 impl Service {
     /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
-    /// see. Empty if Spark does not answer.
+    /// see.
     ///
     /// # Errors
-    /// When the caller may not run statements in this session, or there is no leader.
+    /// When the caller may not run statements in this session, or there is no leader. When Spark does not answer in time,
+    /// or refuses the query.
     pub async fn names(
         &self,
         caller: &Caller,
@@ -75,18 +77,22 @@ impl Service {
             Err(error) if error.code == ErrorCode::SessionNotFound => None,
             Err(error) => return Err(error),
         };
-        let Ok(_permit) = self.inner.name_queries.try_acquire() else {
-            return Ok(Vec::new());
+        let permit = timeout(QUERY_TIMEOUT, self.inner.name_queries.acquire()).await;
+        let Ok(Ok(_permit)) = permit else {
+            return Err(no_answer());
         };
         let incarnation = record.as_ref().and_then(|it| it.incarnation.as_ref());
         let endpoint = match (&record, incarnation) {
             (Some(record), Some(_)) => record.endpoint.clone(),
-            _ if self.launches() => return Ok(Vec::new()),
+            _ if self.launches() => {
+                let message = "The session has no Spark application yet: run a statement first";
+                return Err(ServiceError::new(ErrorCode::SessionStarting, message));
+            }
             _ => self.next_endpoint()?,
         };
         let endpoint = self.inner.options.endpoints.of_session(&endpoint);
         let Ok(Some(endpoint)) = endpoint else {
-            return Ok(Vec::new());
+            return Err(no_answer());
         };
         let client = Client::new(&endpoint, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;
@@ -95,11 +101,20 @@ impl Service {
             Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
             None => query_names_in_new_session(&client, user, names).await,
         };
-        Ok(names.unwrap_or_else(|error| {
-            tracing::debug!(%error, "Spark does not tell names for completion");
-            Vec::new()
-        }))
+        names.map_err(|error| match error.kind {
+            SparkErrorKind::Statement => {
+                ServiceError::new(ErrorCode::InvalidRequest, error.error.message)
+            }
+            _ => {
+                tracing::debug!(%error, "Spark does not tell names for completion");
+                no_answer()
+            }
+        })
     }
+}
+
+fn no_answer() -> ServiceError {
+    ServiceError::new(ErrorCode::DeadlineExceeded, "Spark did not answer")
 }
 
 async fn query_names(

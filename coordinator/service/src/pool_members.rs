@@ -8,6 +8,11 @@ use libra_proto::registry::{Members, PoolRecord};
 use super::{Caller, ErrorCode, PoolChange, Role, Service, ServiceError};
 
 impl Service {
+    /// Whether the caller may run statements in the pool.
+    pub fn may_use_pool(&self, caller: &Caller, pool: &str) -> bool {
+        self.check_pool(caller, pool).is_ok()
+    }
+
     /// Checks that the caller may use the pool.
     pub(super) fn check_pool(&self, caller: &Caller, pool: &str) -> Result<(), ServiceError> {
         let identity = caller.identity().filter(|it| it.role != Role::Admin);

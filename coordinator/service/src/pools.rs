@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use libra_proto::registry::{
-    DeletePool, PausePool, PoolField, PoolRecord, PutPool, Rejection, RejectionCode,
-    SchedulingMode, SeedPools, applied, command,
+    DeletePool, PausePool, PoolField, PoolRecord, PutPool, SchedulingMode, SeedPools, applied,
+    command,
 };
-use libra_raft::registry::{PoolLoad, Registry, SHARING_LEVEL};
+use libra_raft::registry::{PoolLoad, Registry};
 
-use super::{Allowed, Caller, ErrorCode, FieldError, PoolName, Service, ServiceError, refused};
+use super::{Allowed, Caller, ErrorCode, FieldError, PoolName, Service, ServiceError};
 
 /// Maximum of each number in a pool's settings, except `maxReadBytes`.
 const MAX_VALUE: u64 = 1_000_000;
@@ -62,18 +62,20 @@ impl Service {
     /// When there is no leader.
     pub async fn pools(&self, caller: &Caller) -> Result<Vec<PoolSnapshot>, ServiceError> {
         self.catch_up(caller).await?;
+        Ok(self.view(|registry| self.pool_snapshots(registry, caller)))
+    }
+
+    pub(super) fn pool_snapshots(&self, registry: &Registry, caller: &Caller) -> Vec<PoolSnapshot> {
         let sees_members = caller.may_observe().is_ok();
-        Ok(self.view(|registry| {
-            let since = registry.running_since();
-            let pools = registry.pools().map(|pool| {
-                let mut found = self.pool_snapshot(registry, pool, &since);
-                if !sees_members {
-                    (found.record.open_to, found.record.default_for) = (None, None);
-                }
-                found
-            });
-            pools.collect()
-        }))
+        let since = registry.running_since();
+        let pools = registry.pools().map(|pool| {
+            let mut found = self.pool_snapshot(registry, pool, &since);
+            if !sees_members {
+                (found.record.open_to, found.record.default_for) = (None, None);
+            }
+            found
+        });
+        pools.collect()
     }
 
     /// Creates a pool or changes its settings. Returns the pool, and whether this call has created it. If several
@@ -134,17 +136,6 @@ impl Service {
     ) -> Result<PoolRecord, ServiceError> {
         let mut pool = apply_change(name, present, change)?;
         self.change_members(&mut pool, change);
-        let level = self.view(Registry::feature_level);
-        let has_limits = pool.max_run_seconds != 0 || pool.max_read_bytes != 0;
-        let has_members = pool.open_to.is_some() || pool.default_for.is_some();
-        if level < SHARING_LEVEL && (has_limits || has_members) {
-            return Err(refused(&Rejection {
-                code: RejectionCode::FeatureLevel.into(),
-                subject: SHARING_LEVEL.to_string(),
-                limit: level.into(),
-                ..Rejection::default()
-            }));
-        }
         Ok(pool)
     }
 

@@ -122,6 +122,11 @@ impl RaftRegistry {
         self.view(|registry| registry.statement(job).is_some())
     }
 
+    /// Whether the cluster has one session for all users, which the nodes must keep open.
+    pub fn has_shared_session(&self) -> bool {
+        self.view(Registry::has_shared_session)
+    }
+
     /// Whether the shared session accepts statements, now or as soon as it has started.
     pub fn shared_session_is_live(&self) -> bool {
         let Ok(id) = SHARED_SESSION.parse() else {
@@ -239,6 +244,10 @@ impl RegistryPort for RaftRegistry {
 
     fn endpoints_in_use(&self) -> Vec<String> {
         self.view(|registry| registry.endpoints_in_use().map(str::to_owned).collect())
+    }
+
+    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
+        self.view(Registry::endpoints_waiting_for_pools)
     }
 
     fn demand(&self, endpoint: &str) -> EndpointDemand {

@@ -3,9 +3,9 @@
 //! In the registry, ann's session `etl` has the id `etl@ann`. Ann herself sees and uses the name `etl`. An
 //! administrator uses `etl@ann`, or acts for ann with `X-Libra-User`.
 
-use libra_proto::registry::{Mode, SessionRecord, Settings, StatementRecord};
+use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{SessionId, UserName};
-use libra_raft::registry::{Registry, SHARED_SESSION, SHARING_LEVEL};
+use libra_raft::registry::{Registry, SHARED_SESSION};
 use uuid::Uuid;
 
 use super::{Caller, Service};
@@ -16,6 +16,17 @@ pub(super) fn session_id_of(user: &UserName, name: &str) -> Option<SessionId> {
     let id = format!("{name}@{user}").parse();
     id.or_else(|_| format!("{name}@{}", short_user(user)).parse())
         .ok()
+}
+
+/// The id of the session that `default` means for the user if `session.default` is `per-user`.
+pub(super) fn own_default(user: &UserName) -> Option<SessionId> {
+    session_id_of(user, SHARED_SESSION)
+}
+
+/// Whether the name is `default`, and the cluster runs in SHARED mode.
+pub(super) fn names_default(registry: &Registry, name: &SessionId) -> bool {
+    let mode = registry.settings().map(|settings| settings.mode());
+    name.as_str() == SHARED_SESSION && mode != Some(Mode::Isolated)
 }
 
 /// Returns a UUID for a user name. The UUID replaces the name in a session id that would otherwise be too long.
@@ -72,6 +83,10 @@ impl Service {
         name: &SessionId,
         is_candidate: impl Fn(&SessionRecord) -> bool,
     ) -> SessionId {
+        if self.view(|registry| names_default(registry, name)) {
+            let own = own_default(caller.user()).filter(|_| self.has_default_per_user());
+            return own.unwrap_or_else(|| name.clone());
+        }
         let own = caller
             .identity()
             .and_then(|_| session_id_of(caller.user(), name.as_str()));
@@ -79,12 +94,8 @@ impl Service {
             return name.clone();
         };
         self.view(|registry: &Registry| {
-            let mode = registry.settings().map(Settings::mode);
-            let is_shared = name.as_str() == SHARED_SESSION && mode != Some(Mode::Isolated);
-            let is_exact = registry.session(&own).is_none()
-                && (registry.feature_level() < SHARING_LEVEL
-                    || registry.session(name).is_some_and(&is_candidate));
-            if is_shared || is_exact {
+            if registry.session(&own).is_none() && registry.session(name).is_some_and(&is_candidate)
+            {
                 return name.clone();
             }
             // Callers who see all sessions may leave out the user, as long as only one session has this name.

@@ -205,7 +205,7 @@ impl Service {
             let matching = |after| {
                 let sessions = registry.sessions_after(after);
                 sessions.filter(|record| {
-                    caller.sees_session(record) && filter.matches(registry, record)
+                    is_listed(registry, caller, record) && filter.matches(registry, record)
                 })
             };
             let mut rest = matching(after);
@@ -264,7 +264,18 @@ impl Service {
         id: &SessionId,
         as_operator: bool,
     ) -> Result<(), ServiceError> {
-        let found = self.session(caller, id).await?;
+        let found = match self.session(caller, id).await {
+            // The caller has not used their `default` yet, so there is nothing to close.
+            Err(error)
+                if error.code == ErrorCode::SessionNotFound
+                    && !as_operator
+                    && id.as_str() == SHARED_SESSION
+                    && self.has_default_per_user() =>
+            {
+                return caller.may_run();
+            }
+            found => found?,
+        };
         caller.may_run()?;
         if matches!(
             found.record.state(),
@@ -367,6 +378,15 @@ impl Service {
         self.read_index(caller).await?;
         read().ok_or_else(|| ServiceError::no_leader(false))
     }
+}
+
+/// Whether the caller's list of sessions has this session. A superseded `default` would have the same name as the present
+/// one. So only operators see it, and only until it has finished its statements.
+fn is_listed(registry: &Registry, caller: &Caller, session: &SessionRecord) -> bool {
+    if registry.is_superseded(&session.session_id) {
+        return session.state().is_live() && caller.may_observe().is_ok();
+    }
+    caller.sees_session(session)
 }
 
 fn validate(new: &NewSession, launched: Option<&Spark>) -> Result<(), ServiceError> {

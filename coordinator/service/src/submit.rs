@@ -10,7 +10,7 @@ use libra_proto::registry::{CreateSession, Mode, StatementSource, Submit, applie
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{JobId, SessionId, UserName, cannot_set, job_property_set_by};
-use libra_raft::registry::{Registry, SHARED_SESSION, SHARING_LEVEL};
+use libra_raft::registry::SHARED_SESSION;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 use tracing::field::Empty;
@@ -163,15 +163,25 @@ impl Service {
         caller: &Caller,
         mut submit: Submit,
     ) -> Result<applied::Result, ServiceError> {
-        let session = submit.session_id.parse::<SessionId>();
         let until = caller.leader_deadline();
         loop {
+            let session = submit.session_id.parse::<SessionId>();
             let kind = command::Kind::Submit(submit.clone());
             match (self.propose(caller, kind).await, &session) {
                 (Err(error), Ok(session))
                     if error.code == ErrorCode::SessionClosed
                         && submit.create_if_missing.is_some()
                         && self.until_closed(session, until).await => {}
+                // `session.default` was changed after the session was chosen. So the session is chosen again.
+                (Err(error), _)
+                    if error.code == ErrorCode::ModeShared && !submit.other_default.is_empty() =>
+                {
+                    if Instant::now() >= until {
+                        return Err(ServiceError::no_leader(false));
+                    }
+                    self.read_index(caller).await?;
+                    self.send_to_default(caller, &mut submit)?;
+                }
                 // The endpoint was drained or removed after it was chosen. So another one is chosen.
                 (Err(error), _) if error.code == ErrorCode::EndpointNotFound => {
                     let is_other = match &mut submit.create_if_missing {
@@ -293,7 +303,8 @@ impl Service {
         let (session, create_if_missing) = match (submission.client, mode) {
             (Some(Client::InOpenSession), _) => (submission.session, None),
             (_, Mode::Shared | Mode::Unspecified)
-                if submission.session.as_str() != SHARED_SESSION =>
+                if submission.session.as_str() != SHARED_SESSION
+                    && !self.is_own_default(caller, &submission.session) =>
             {
                 return Err(ServiceError::unknown_session(submission.session));
             }
@@ -328,8 +339,7 @@ impl Service {
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
         let refused = job_property_set_by(&request.code);
-        let refused = refused.filter(|_| self.view(Registry::feature_level) >= SHARING_LEVEL);
-        Ok(Submit {
+        let mut submit = Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
             session_id: session.to_string(),
             changes_session: may_add_to_session(&request.code),
@@ -357,7 +367,11 @@ impl Service {
             credential: caller.credential(),
             access: Some(Box::new(self.statement_access(caller))),
             ..Submit::default()
-        })
+        };
+        if !is_client && mode != Mode::Isolated {
+            self.send_to_default(caller, &mut submit)?;
+        }
+        Ok(submit)
     }
 
     pub(super) fn create_command(

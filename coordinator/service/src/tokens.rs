@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_config::Authentication;
 use libra_proto::registry::{Members, PutToken, RevokeToken, TokenRecord, applied, command};
 use libra_proto::types::UserName;
-use libra_raft::registry::{Registry, SHARING_LEVEL};
+use libra_raft::registry::Registry;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -59,10 +59,6 @@ impl Service {
         is_login: bool,
     ) -> Result<(String, TokenRecord), ServiceError> {
         validate(&new)?;
-        if new.role == READER && self.view(Registry::feature_level) < SHARING_LEVEL {
-            let message = "tokens for reading only need this version of Libra on all nodes";
-            return Err(ServiceError::new(ErrorCode::Forbidden, message));
-        }
         let lifetime = new.lifetime.unwrap_or_default();
         let record = TokenRecord {
             user: new.user,

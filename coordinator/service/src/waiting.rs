@@ -116,7 +116,9 @@ fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> 
     let kept = registry.kept_slots(&statement.endpoint);
     let job_ids = match waiting_for.reason() {
         WaitReason::Slot => job_ids(kept),
-        WaitReason::PoolLimit => job_ids(kept.filter(|kept| kept.pool == statement.pool)),
+        WaitReason::PoolLimit => {
+            job_ids(registry.kept_slots_of_pool(&statement.endpoint, &statement.pool))
+        }
         _ => Vec::new(),
     };
     if job_ids.is_empty() {

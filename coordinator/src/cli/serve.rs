@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 
 use futures::future::{BoxFuture, FutureExt as _};
+use libra_actors::watchdog::exit_on_panic;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure, shutdown, tell};
 use libra_config::{Authentication, Config, REDACTION_KEY, data_folder};
 use libra_front::tls;
@@ -72,7 +73,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     }
     let started = |_, service| {
         if let Some(reporter) = reporter {
-            tokio::spawn(reporter.run(service));
+            tokio::spawn(exit_on_panic("boot-reports", reporter.run(service)));
         }
     };
     let running = run(loaded.config, loaded.warnings, started, shutdown);

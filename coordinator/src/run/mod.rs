@@ -19,6 +19,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use libra_actors::spark::{ClientError, EndpointError};
+use libra_actors::watchdog::exit_on_panic;
 use libra_config::{Config, Port, data_folder};
 use libra_front::Front;
 use libra_raft::FormError;
@@ -103,6 +104,9 @@ pub enum RunError {
     /// The node's actors have crashed too often.
     #[error("the node's actors keep crashing; see the log")]
     ActorsGaveUp,
+    /// A background task has returned, although it must run as long as the node.
+    #[error("the background task `{0}` has ended")]
+    TaskEnded(&'static str),
 }
 
 /// Runs a coordinator until `shutdown` completes. Then the coordinator refuses new requests, finishes the open ones,
@@ -216,14 +220,14 @@ async fn serve(
     // see which nodes it reaches.
     let contacts = parts.leases.contacts().clone();
     let relay = peer::relay(parts.peers.clone(), parts.live.clone(), contacts);
-    let _relay = AbortOnDropHandle::new(tokio::spawn(relay));
+    let _relay = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("progress-relay", relay)));
     let mut outcome = Ok(());
     let mut running = None;
     if Start::new(config, raft, &parts)
         .run_until(shutdown.as_mut())
         .await?
     {
-        let upkeep = parts.start_upkeep(event_log, to_spark);
+        let mut upkeep = parts.start_upkeep(event_log, to_spark);
         let mut actors = parts.start_actors(config, conf, to_spark, threads).await?;
         // An error is impossible: the actors are started once.
         let _ = lease.set(actors.lease());
@@ -236,6 +240,7 @@ async fn serve(
         outcome = tokio::select! {
             () = shutdown => Ok(()),
             _ = actors.ended() => Err(RunError::ActorsGaveUp),
+            task = upkeep.ended() => Err(RunError::TaskEnded(task)),
             error = raft.excluded() => Err(error.into()),
         };
         running = Some((upkeep, actors));

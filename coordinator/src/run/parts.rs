@@ -155,67 +155,85 @@ impl Parts {
         let batch_results = results.clone();
         let metrics = results.metrics().clone();
         let mut upkeep = upkeep::start(self.service.clone(), registry.clone(), results);
-        upkeep.spawn(event_log.run());
+        upkeep.spawn("event-log", event_log.run());
         let (raft, history) = (self.raft.clone(), self.history.clone());
-        upkeep.spawn(history::record(raft.clone(), history.clone()));
-        upkeep.spawn(history::record_usage(raft.clone(), history.clone()));
-        upkeep.spawn(history::record_batches(raft.clone(), history.clone()));
-        upkeep.spawn(upkeep::keep_batches(
-            registry.clone(),
-            self.service.clone(),
-            batch_results.clone(),
-            history.clone(),
-        ));
-        upkeep.spawn(upkeep::clean_batch_files(
-            registry.clone(),
-            self.service.clone(),
-            batch_results,
-            history.clone(),
-        ));
+        upkeep.spawn("history", history::record(raft.clone(), history.clone()));
+        upkeep.spawn(
+            "usage-history",
+            history::record_usage(raft.clone(), history.clone()),
+        );
+        upkeep.spawn(
+            "batch-history",
+            history::record_batches(raft.clone(), history.clone()),
+        );
+        upkeep.spawn(
+            "batch-limits",
+            upkeep::keep_batches(
+                registry.clone(),
+                self.service.clone(),
+                batch_results.clone(),
+                history.clone(),
+            ),
+        );
+        upkeep.spawn(
+            "batch-files",
+            upkeep::clean_batch_files(
+                registry.clone(),
+                self.service.clone(),
+                batch_results,
+                history.clone(),
+            ),
+        );
         let (service, peers) = (self.service.clone(), self.peers.clone());
         let settings = service.effective_config().clone();
-        upkeep.spawn(history::exchange(
-            settings,
-            move || service.now_ms(),
-            raft,
-            history,
-            peers,
-        ));
-        upkeep.spawn(upkeep::note_leadership(registry.clone()));
-        upkeep.spawn(upkeep::repair(
-            registry.clone(),
-            self.peers.clone(),
-            metrics,
-        ));
-        upkeep.spawn(upkeep::read_limits(registry.clone(), self.service.clone()));
-        upkeep.spawn(upkeep::record_usage(registry.clone(), self.service.clone()));
-        upkeep.spawn(upkeep::first_token(self.service.clone(), registry.clone()));
+        upkeep.spawn(
+            "history-exchange",
+            history::exchange(settings, move || service.now_ms(), raft, history, peers),
+        );
+        upkeep.spawn("leader-note", upkeep::note_leadership(registry.clone()));
+        upkeep.spawn(
+            "result-repair",
+            upkeep::repair(registry.clone(), self.peers.clone(), metrics),
+        );
+        upkeep.spawn(
+            "read-limits",
+            upkeep::read_limits(registry.clone(), self.service.clone()),
+        );
+        upkeep.spawn(
+            "usage",
+            upkeep::record_usage(registry.clone(), self.service.clone()),
+        );
+        upkeep.spawn(
+            "first-token",
+            upkeep::first_token(self.service.clone(), registry.clone()),
+        );
         let endpoints = self.service.options().endpoints.clone();
-        upkeep.spawn(upkeep::cut_off(
-            registry.clone(),
-            self.leases.clone(),
-            endpoints.clone(),
-        ));
-        upkeep.spawn(upkeep::move_sessions(
-            registry.clone(),
-            endpoints,
-            self.live.clone(),
-            client,
-        ));
-        upkeep.spawn(self.service.clone().keep_profiles(client));
-        upkeep.spawn(upkeep::rights(
-            registry.clone(),
-            self.service.clone(),
-            client,
-        ));
-        upkeep.spawn(self.service.clone().watch_spark_operations(client));
+        upkeep.spawn(
+            "cut-off",
+            upkeep::cut_off(registry.clone(), self.leases.clone(), endpoints.clone()),
+        );
+        upkeep.spawn(
+            "session-moves",
+            upkeep::move_sessions(registry.clone(), endpoints, self.live.clone(), client),
+        );
+        upkeep.spawn("profiles", self.service.clone().keep_profiles(client));
+        upkeep.spawn(
+            "grants",
+            upkeep::rights(registry.clone(), self.service.clone(), client),
+        );
+        upkeep.spawn(
+            "spark-operations",
+            self.service.clone().watch_spark_operations(client),
+        );
         let (service, identity) = (self.service.clone(), self.identity.clone());
-        upkeep.spawn(libra_batches::run(
-            service.clone(),
-            registry.clone(),
-            identity.clone(),
-        ));
-        upkeep.spawn(libra_applications::run(service, registry, identity, client));
+        upkeep.spawn(
+            "batches",
+            libra_batches::run(service.clone(), registry.clone(), identity.clone()),
+        );
+        upkeep.spawn(
+            "applications",
+            libra_applications::run(service, registry, identity, client),
+        );
         upkeep
     }
 

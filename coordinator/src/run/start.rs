@@ -156,7 +156,7 @@ impl<'a> Start<'a> {
     }
 
     async fn create_shared_session(&self) -> Result<(), RunError> {
-        if !self.is_shared() {
+        if !self.parts.registry.has_shared_session() {
             return Ok(());
         }
         let endpoint = self.parts.service.next_endpoint();

@@ -44,7 +44,7 @@ pub(crate) async fn run(service: Service, registry: RaftRegistry) {
                 create_first(&registry, config, &folder.join(TOKEN_FILE)).await;
             }
         } else if config.listens_on_loopback() {
-            return;
+            return std::future::pending().await;
         } else if !has_warned {
             has_warned = true;
             tracing::warn!(

@@ -9,7 +9,8 @@
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
 //! - `usage`: records what ended statements have consumed. `rights`: commits grants, and records missing rights.
 //!
-//! **Invariant:** responses to clients are correct even if these tasks lag or fail.
+//! **Invariant:** a node never goes on without one of these tasks. If a task panics or returns, the process ends, and
+//! its parent process starts it again.
 
 mod batches;
 mod cleaner;
@@ -26,8 +27,10 @@ mod usage;
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use libra_actors::ports::RegistryPort as _;
-use libra_proto::registry::{Mode, RelocateSession, command};
+use libra_actors::watchdog::exit_on_panic;
+use libra_proto::registry::{RelocateSession, command};
 use libra_results::ResultStore;
 use libra_service::{RaftRegistry, Service};
 use tokio::task::JoinSet;
@@ -54,22 +57,37 @@ pub(crate) use usage::run as record_usage;
 const SHARED_SESSION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The background tasks of a node. They end when this value is dropped.
-pub(crate) struct Upkeep(JoinSet<()>);
+#[derive(Default)]
+pub(crate) struct Upkeep(JoinSet<&'static str>);
 
 impl Upkeep {
-    /// Starts another task.
-    pub(crate) fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.spawn(task);
+    /// Starts a task that must never return.
+    pub(crate) fn spawn(
+        &mut self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.0.spawn(exit_on_panic(name, task.map(move |()| name)));
+    }
+
+    /// Waits until a task has returned, and returns its name.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub(crate) async fn ended(&mut self) -> &'static str {
+        match self.0.join_next().await {
+            Some(Ok(name)) => name,
+            // A panic has ended the process already, and only the shutdown of the runtime aborts a task.
+            Some(Err(_)) | None => std::future::pending().await,
+        }
     }
 }
 
 pub(crate) fn start(service: Service, registry: RaftRegistry, results: ResultStore) -> Upkeep {
-    let mut tasks = JoinSet::new();
-    tasks.spawn(cleaner::run(registry.clone(), results));
-    if registry.settings().map(|settings| settings.mode()) == Some(Mode::Shared) {
-        tasks.spawn(keep_shared_session(registry, service));
-    }
-    Upkeep(tasks)
+    let mut upkeep = Upkeep::default();
+    upkeep.spawn("result-cleaner", cleaner::run(registry.clone(), results));
+    upkeep.spawn("shared-session", keep_shared_session(registry, service));
+    upkeep
 }
 
 /// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
@@ -78,6 +96,9 @@ async fn keep_shared_session(registry: RaftRegistry, service: Service) {
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         clock.tick().await;
+        if !registry.has_shared_session() {
+            continue;
+        }
         let leaving = registry.shared_session_to_relocate();
         if leaving.is_none() && registry.shared_session_is_live() {
             continue;
@@ -101,5 +122,18 @@ async fn keep_shared_session(registry: RaftRegistry, service: Service) {
             Ok(()) => tracing::debug!("shared session reopened"),
             Err(error) => tracing::warn!(%error, "cannot reopen the shared session"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Upkeep;
+
+    #[tokio::test]
+    async fn a_task_that_returns_is_noticed() {
+        let mut upkeep = Upkeep::default();
+        upkeep.spawn("works", std::future::pending());
+        upkeep.spawn("returns", async {});
+        assert_eq!(upkeep.ended().await, "returns");
     }
 }

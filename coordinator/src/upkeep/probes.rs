@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use libra_actors::Dial;
 use libra_actors::spark::{Client, ClientOptions, Endpoint};
+use libra_actors::watchdog::exit_on_panic;
 use libra_config::Config;
 use libra_service::{ComponentHealth, Endpoints, HealthProbe, PortState};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -58,8 +59,10 @@ impl Probes {
             endpoints: endpoints.clone(),
             launches,
         };
-        let ports = tokio::spawn(probe_ports(endpoints.clone(), launches, port_probe));
-        let contexts = tokio::spawn(check_contexts(endpoints.clone(), launches, dial));
+        let ports = probe_ports(endpoints.clone(), launches, port_probe);
+        let ports = tokio::spawn(exit_on_panic("port-probe", ports));
+        let contexts = check_contexts(endpoints.clone(), launches, dial);
+        let contexts = tokio::spawn(exit_on_panic("spark-probe", contexts));
         Self {
             health: vec![Arc::new(spark), Arc::new(disk)],
             endpoints,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
+use libra_actors::watchdog::exit_on_panic;
 use libra_service::{RaftRegistry, Service};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
@@ -42,7 +43,10 @@ pub(crate) async fn run(registry: RaftRegistry, service: Service, options: Clien
             let server = servers.entry(name).or_insert_with_key(|name| {
                 let task = answer_requests(service.clone(), name.clone(), options);
                 Server {
-                    _task: AbortOnDropHandle::new(tokio::spawn(task)),
+                    _task: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
+                        "grant-requests",
+                        task,
+                    ))),
                     busy_at: now,
                 }
             });

@@ -10,7 +10,6 @@ use std::time::Duration;
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_proto::registry::{RecordUsage, StatementRecord, StatementUsage, Usage, command};
 use libra_proto::types::JobId;
-use libra_raft::registry::SHARING_LEVEL;
 use libra_service::{MeasuredUsage, RaftRegistry, Service};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -37,12 +36,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: Service) {
         };
         let now_ms = registry.now_ms();
         let from = open.next(now_ms);
-        open.add(registry.view(|registry| {
-            if registry.feature_level() < SHARING_LEVEL {
-                return Vec::new();
-            }
-            registry.ended_from(from, usize::MAX)
-        }));
+        open.add(registry.view(|registry| registry.ended_from(from, usize::MAX)));
         let mut statements = open.settled(now_ms, |statement| {
             service.measured_usage(&statement.endpoint, &statement.operation_id)
         });

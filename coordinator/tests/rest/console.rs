@@ -488,3 +488,44 @@ async fn a_page_is_told_of_changes() {
     assert_eq!(next().await, "event: change\ndata: now\n\n");
     node.stop().await;
 }
+
+#[tokio::test]
+async fn the_editor_hears_that_spark_did_not_answer() {
+    let node = TestNode::shared().await;
+    let names = node.client.get("/sql/names?session=default&in=[]").await;
+    names.assert_problem(504, "deadline-exceeded");
+    assert_eq!(names.json["detail"], "Spark did not answer");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_overview_counts_the_same_statements_in_its_tile_and_below() {
+    let node = TestNode::shared().await;
+    let statements = "/api/v1/sessions/default/statements?wait=0";
+    let work = async {
+        for job in 1..=100 {
+            node.client
+                .post(statements, r#"{"code": "SELECT 1"}"#)
+                .await;
+            node.succeed_without_rows(job).await;
+        }
+    };
+    let look = async {
+        loop {
+            let overview = page(&node.client, "/").await;
+            let text = overview.text();
+            let in_tile = text.contains("<dt>Running</dt><dd>1</dd>");
+            assert_eq!(in_tile, text.contains("1 runs, of pool default"), "{text}");
+            assert_eq!(in_tile, text.contains("/statements/job-"), "{text}");
+            assert!(
+                text.contains("<dt>Sessions of clients</dt><dd>0<span class=\"muted\"> of 1000<"),
+                "{text}"
+            );
+        }
+    };
+    tokio::select! {
+        () = work => {}
+        () = look => {}
+    }
+    node.stop().await;
+}

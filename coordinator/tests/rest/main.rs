@@ -13,6 +13,7 @@ mod client;
 mod console;
 mod contract;
 mod credentials;
+mod default_session;
 mod events;
 mod history;
 mod identity;

@@ -77,6 +77,14 @@ impl<'a> User<'a> {
         self.node.client.send(request).await
     }
 
+    async fn editor(&self) -> Answer {
+        let headers = [
+            ("accept", "text/html"),
+            ("authorization", &*self.authorization),
+        ];
+        self.node.client.get_with("/sql", &headers).await
+    }
+
     /// The pool of a statement that names none.
     async fn default_pool(&self) -> Value {
         let statement = r#"{"code":"SELECT 1"}"#;
@@ -136,6 +144,20 @@ async fn members_that_are_set_for_a_pool_count_before_those_of_the_file() {
     );
     let defaults = (ann.default_pool().await, ben.default_pool().await);
     assert_eq!(defaults, (json!("default"), json!("interactive")));
+
+    // The console's editor selects the user's default pool, and offers no closed one.
+    let editor = ben.editor().await;
+    assert!(
+        editor
+            .text()
+            .contains("<option>default</option><option selected>interactive</option>")
+    );
+    let editor = ann.editor().await;
+    assert!(
+        editor
+            .text()
+            .contains("<option selected>default</option></select>")
+    );
 
     // Users see the pools, but not who else may use them.
     for (user, groups) in [(&admin, Some(json!(["analysts"]))), (&ben, None)] {

@@ -11,7 +11,8 @@ pub struct PoolDemand {
     pub weight: u32,
     /// The pool's minimum share, in slots.
     pub min_share: u32,
-    /// Maximum number of running statements in the pool. `None` = no limit.
+    /// Maximum number of slots that the pool may hold on this endpoint now: its part of the pool's limit in the whole
+    /// cluster. `None` = no limit.
     pub max_running: Option<u32>,
     pub order: SchedulingMode,
     /// Number of the pool's statements that hold a slot on this endpoint.

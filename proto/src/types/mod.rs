@@ -10,6 +10,7 @@ mod job_properties;
 mod limits;
 mod pool_terms;
 mod session_state;
+mod totals;
 mod transitions;
 mod upload;
 

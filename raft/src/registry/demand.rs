@@ -7,11 +7,9 @@ use libra_proto::types::{
 };
 
 use super::indexes::PoolUsage;
+use super::pool_limits::RECENT_ENDS;
 use super::records::{holds_slot, is_open, is_streaming, waits_for_slot};
 use super::state::Registry;
-
-/// Number of ended statements that [`Registry::backlog`] considers, to find out who was served last.
-const RECENT_ENDS: usize = 1_000;
 
 impl Registry {
     /// The names of the endpoints that have queued statements or slots in use.
@@ -42,7 +40,9 @@ impl Registry {
             taken: found.map_or(0, |endpoint| endpoint.taken),
             order: order.unwrap_or_default(),
             pools: pools
-                .filter_map(|(pool, usage)| Some(pool_demand(self.records.pools.get(pool)?, usage)))
+                .filter_map(|(pool, usage)| {
+                    Some(self.pool_demand(endpoint, self.pool(pool)?, usage))
+                })
                 .collect(),
         }
     }
@@ -143,13 +143,14 @@ impl Registry {
         if !self.has_room(endpoint, pool) || self.has_waiting(endpoint) {
             return 0;
         }
-        let (taken, in_pool) = self.index.endpoints.get(endpoint).map_or((0, 0), |found| {
-            let usage = found.pools.get(pool);
-            (found.taken, usage.map_or(0, |usage| usage.taken))
-        });
-        let limits = self.records.pools.get(pool);
-        let room = limits.map_or(0, |limits| room_in_pool(limits, in_pool));
-        room.min(self.slots_of(endpoint).saturating_sub(taken))
+        let room = self
+            .pool(pool)
+            .map_or(0, |limits| self.room_in_pool(endpoint, limits));
+        let room = room.min(self.unclaimed_room(pool).unwrap_or(u32::MAX));
+        room.min(
+            self.slots_of(endpoint)
+                .saturating_sub(self.slots_taken(endpoint)),
+        )
     }
 
     /// Whether the endpoint and the pool have a free slot for another statement.
@@ -162,22 +163,18 @@ impl Registry {
         if safety::is_off(Safety::SlotReferee) {
             return true;
         }
-        let slots = self.slots_of(endpoint);
-        let Some(endpoint) = self.index.endpoints.get(endpoint) else {
-            return slots > 0 && room_in_pool(limits, 0) > 0;
-        };
-        let in_pool = endpoint.pools.get(pool).map_or(0, |usage| usage.taken);
-        endpoint.taken < slots && room_in_pool(limits, in_pool) > 0
+        self.slots_taken(endpoint) < self.slots_of(endpoint)
+            && self.room_in_pool(endpoint, limits) > 0
     }
 
     /// Whether a queued statement waits only for a free slot on the endpoint. New statements must be queued behind such
     /// a statement.
     pub(super) fn has_waiting(&self, endpoint: &str) -> bool {
-        self.index.endpoints.get(endpoint).is_some_and(|endpoint| {
-            endpoint.pools.iter().any(|(pool, usage)| {
+        self.index.endpoints.get(endpoint).is_some_and(|found| {
+            found.pools.iter().any(|(pool, usage)| {
                 let limits = self.records.pools.get(pool);
                 !usage.eligible.is_empty()
-                    && limits.is_some_and(|limits| room_in_pool(limits, usage.taken) > 0)
+                    && limits.is_some_and(|limits| self.room_in_pool(endpoint, limits) > 0)
             })
         })
     }
@@ -193,28 +190,27 @@ impl Registry {
             .is_some_and(|usage| usage.eligible.contains(&JobId(statement.job)));
         eligible && self.has_room(&statement.endpoint, &statement.pool)
     }
-}
 
-pub(super) fn room_in_pool(pool: &PoolRecord, taken: u32) -> u32 {
-    if pool.paused {
-        0
-    } else if pool.max_running == 0 {
-        u32::MAX
-    } else {
-        pool.max_running.saturating_sub(taken)
-    }
-}
-
-/// The demand of a pool. If the pool is paused, none of its statements can start.
-fn pool_demand(pool: &PoolRecord, usage: &PoolUsage) -> PoolDemand {
-    let eligible = if pool.paused { 0 } else { usage.eligible.len() };
-    PoolDemand {
-        name: pool.name.clone(),
-        weight: pool.weight,
-        min_share: pool.min_share,
-        max_running: (pool.max_running != 0).then_some(pool.max_running),
-        order: pool.scheduling_mode(),
-        running: usage.taken,
-        eligible: u32::try_from(eligible).unwrap_or(u32::MAX),
+    /// The demand of a pool on the endpoint. If the pool is paused, none of its statements can start.
+    fn pool_demand(&self, endpoint: &str, pool: &PoolRecord, usage: &PoolUsage) -> PoolDemand {
+        let eligible = if pool.paused { 0 } else { usage.eligible.len() };
+        let max_running = if self.has_cluster_limit(pool) {
+            Some(
+                usage
+                    .taken
+                    .saturating_add(self.room_to_grant(endpoint, pool)),
+            )
+        } else {
+            (pool.max_running != 0).then_some(pool.max_running)
+        };
+        PoolDemand {
+            name: pool.name.clone(),
+            weight: pool.weight,
+            min_share: pool.min_share,
+            max_running,
+            order: pool.scheduling_mode(),
+            running: usage.taken,
+            eligible: u32::try_from(eligible).unwrap_or(u32::MAX),
+        }
     }
 }

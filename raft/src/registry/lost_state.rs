@@ -74,6 +74,29 @@ pub(super) fn discard_state(session: &mut SessionRecord) {
     session.lost_state = None;
 }
 
+/// Whether a user has state in the session, or had state there and does not know of its loss.
+pub(super) fn concerns_anybody(session: &SessionRecord) -> bool {
+    session.lost_state.is_some() || session.has_state && !session.users.is_empty()
+}
+
+/// Like [`concerns_anybody`], for one user.
+pub(super) fn concerns(session: &SessionRecord, user: &str) -> bool {
+    unreported_loss(session, user).is_some()
+        || session.has_state && session.users.contains(&hash_of(user))
+}
+
+/// Records that the user no longer relies on the state of this session.
+pub(super) fn forget_user(session: &mut SessionRecord, user: &str) {
+    record_refusal(session, user);
+    let user = hash_of(user);
+    session.users.retain(|known| *known != user);
+}
+
+/// Records that the user has lost state that was in another session.
+pub(super) fn record_loss_of(session: &mut SessionRecord, user: &str, reason: &str, now: u64) {
+    add_loss(session, vec![hash_of(user)], reason, now);
+}
+
 /// Creates the record of a loss that concerns only this user.
 pub(super) fn loss_for(user: &str, reason: String, now: u64) -> LostState {
     LostState {

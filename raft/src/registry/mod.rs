@@ -12,6 +12,7 @@ mod batch_index;
 mod batches;
 mod cluster;
 mod copies;
+mod default_sessions;
 mod demand;
 mod error;
 mod idempotency;
@@ -19,6 +20,7 @@ mod index_maps;
 mod indexes;
 mod lost_state;
 mod placement;
+mod pool_limits;
 mod queries;
 mod records;
 mod retention;
@@ -39,7 +41,7 @@ pub use cluster::{UnderReplicated, UnderReplicatedPage};
 pub use error::RestoreError;
 pub use queries::{PoolLoad, StatementCounts, Totals};
 pub use records::{
-    FEATURE_LEVEL, OLDEST_LEVEL, SHARED_SESSION, SHARING_LEVEL, holds_slot, session_key,
+    DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, OLDEST_LEVEL, SHARED_SESSION, holds_slot, session_key,
 };
 pub use state::Registry;
 pub use waiting::{WaitReason, Waiting};

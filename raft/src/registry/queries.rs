@@ -12,6 +12,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
+use super::default_sessions::counts_as_client;
 use super::indexes::SessionJobs;
 use super::records::{MAX_INLINE_BYTES, forwarded_key, holds_slot};
 use super::state::Registry;
@@ -213,12 +214,12 @@ impl Registry {
         self.index.live_sessions.len().saturating_sub(closing)
     }
 
-    /// Maximum of [`Registry::live_session_count`]. In SHARED mode, this is one for the shared session, plus the limit
-    /// for sessions of Spark Connect clients.
+    /// Maximum of [`Registry::live_session_count`]. In SHARED mode, this is the limit for sessions of clients, plus
+    /// one if there is a shared session.
     pub fn max_live_sessions(&self) -> usize {
         match self.settings() {
             Some(settings) if settings.mode() == Mode::Shared => {
-                1 + client_limit(settings) as usize
+                usize::from(self.has_shared_session()) + client_limit(settings) as usize
             }
             Some(settings) => settings.max_sessions as usize,
             None => 0,
@@ -417,7 +418,7 @@ impl Registry {
 
     /// Number of client sessions on shared servers. `user` = only those of this user.
     pub(super) fn client_sessions(&self, user: Option<&str>) -> u64 {
-        let clients = self.live_sessions().filter(|it| it.client.is_some());
+        let clients = self.live_sessions().filter(|it| counts_as_client(it));
         let wanted = clients.filter(|it| user.is_none_or(|user| it.user == user));
         wanted.count() as u64
     }

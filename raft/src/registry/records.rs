@@ -21,15 +21,18 @@ use xxhash_rust::xxh3::xxh3_128;
 /// released version ([`OLDEST_LEVEL`]) and all later levels, up to its own. Code for lower levels is deleted. If a
 /// released version knows a command or a record, any change to what `apply` does with it needs a new level.
 ///
-/// - 9: the previous released version, 28e2b26.
-/// - 10: users who share a Spark server can no longer harm each other ([`SHARING_LEVEL`]).
-pub const FEATURE_LEVEL: u32 = 10;
+/// - 10: the previous released version, 48bcabc.
+/// - 11: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 11;
 
-/// From this feature level on, the registry prevents users who share a Spark server from harming each other.
-pub const SHARING_LEVEL: u32 = 10;
+/// From this feature level on, the registry stores the setting `session.default`.
+pub const DEFAULT_SESSION_LEVEL: u32 = 11;
+
+/// From this feature level on, a pool's `maxRunning` holds in the whole cluster. Below, it holds on each endpoint.
+pub(super) const POOL_LIMIT_LEVEL: u32 = 11;
 
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
-pub const OLDEST_LEVEL: u32 = 9;
+pub const OLDEST_LEVEL: u32 = 10;
 
 /// A feature level above all levels that this build knows, for tests.
 #[cfg(test)]
@@ -50,7 +53,8 @@ const REATTACH_TIMEOUT_MS: u64 = 300_000;
 /// milliseconds. This timeout applies only if the client cannot reattach.
 const RECONNECT_TIMEOUT_MS: u64 = 10_000;
 
-/// The id of the only session in SHARED mode.
+/// The id of the session that all users share in SHARED mode. If `session.default` is `per-user`, this is the name under
+/// which each user sees a session of their own.
 pub const SHARED_SESSION: &str = "default";
 
 /// All records of the registry. A snapshot contains exactly these.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
+use super::default_sessions::counts_as_client;
 use super::records::{SHARED_SESSION, is_streaming, text_bytes};
 use super::state::Registry;
 
@@ -60,7 +61,7 @@ impl Registry {
     pub(super) fn abandoned_client(&self, user: Option<&str>, now_ms: u64) -> Option<String> {
         let clients = self
             .live_sessions()
-            .filter(|it| it.client.is_some() && user.is_none_or(|user| it.user == user));
+            .filter(|it| counts_as_client(it) && user.is_none_or(|user| it.user == user));
         let idle = clients.filter(|it| {
             let since = it.last_activity_ms.saturating_add(MIN_ABANDONED_IDLE_MS);
             since <= now_ms && !self.has_work(&it.session_id)
@@ -75,13 +76,16 @@ impl Registry {
     }
 
     /// Time when the session reaches its idle timeout; `None` if the session has no such timeout, or has queued or
-    /// running statements.
+    /// running statements. A superseded `default` is closed as soon as it has no such statements.
     fn idle_until_ms(&self, session: &SessionRecord) -> Option<u64> {
+        if !session.state().is_live() || self.has_work(&session.session_id) {
+            return None;
+        }
+        if self.is_superseded(&session.session_id) {
+            return Some(session.last_activity_ms);
+        }
         let shared = session.mode() == Mode::Shared && session.session_id == SHARED_SESSION;
-        let may_time_out = session.state().is_live()
-            && !shared
-            && session.idle_timeout_ms != 0
-            && !self.has_work(&session.session_id);
+        let may_time_out = !shared && session.idle_timeout_ms != 0;
         may_time_out.then(|| {
             session
                 .last_activity_ms
@@ -150,7 +154,7 @@ impl Registry {
         let ended = self.index.ended_sessions.iter().enumerate();
         let sessions = ended
             .take_while(|(position, (at, _))| is_due(*position, *at))
-            .filter(|(_, (_, id))| !self.index.sessions.contains_key(id))
+            .filter(|(_, (_, id))| !self.index.sessions.contains_key(id) && !self.owes_reset(id))
             .filter_map(|(_, (_, id))| id.parse().ok())
             .take(limit)
             .collect();

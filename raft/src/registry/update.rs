@@ -10,9 +10,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::JobId;
 
-use super::records::{
-    SHARING_LEVEL, has_ended, is_open, lets_start, operation_key, position_of, waits_for_slot,
-};
+use super::records::{has_ended, is_open, lets_start, operation_key, position_of, waits_for_slot};
 use super::state::Registry;
 
 /// Maximum number and maximum total size of the answered requests that are kept in case the client repeats them. A
@@ -134,9 +132,7 @@ impl Registry {
     /// time of their own.
     pub(super) fn remove_statement(&mut self, job: JobId) {
         if let Some(statement) = self.records.statements.remove(&job) {
-            if self.records.feature_level >= SHARING_LEVEL {
-                self.keep_key(&statement);
-            }
+            self.keep_key(&statement);
             let open = self.lets_start(&statement);
             self.index.mark_progress(&statement, open, false);
             self.index.mark_identity(&statement, false);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use libra_proto::registry::{SchedulingMode, StatementRecord, StatementState};
 use libra_proto::types::JobId;
 
-use super::demand::room_in_pool;
 use super::records::is_open;
 use super::state::Registry;
 
@@ -26,7 +25,8 @@ pub enum WaitReason {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Waiting {
     pub reason: WaitReason,
-    /// Number of queued statements in the same pool, on the same endpoint, that will start before this one.
+    /// Number of queued statements in the same pool that will start before this one. Those on other endpoints count
+    /// only if the pool has a limit.
     pub ahead: u64,
 }
 
@@ -57,20 +57,22 @@ impl Registry {
         &self,
         statements: impl IntoIterator<Item = &'a StatementRecord>,
     ) -> BTreeMap<JobId, Waiting> {
-        let mut queues: BTreeMap<(&str, &str), BTreeMap<JobId, WaitReason>> = BTreeMap::new();
+        let mut queues: BTreeMap<(&str, &str), BTreeMap<JobId, &StatementRecord>> = BTreeMap::new();
         for statement in statements {
             if statement.state() == StatementState::Queued {
                 let queue = (statement.endpoint.as_str(), statement.pool.as_str());
-                let reason = self.wait_reason(statement);
                 let wanted = queues.entry(queue).or_default();
-                wanted.insert(JobId(statement.job), reason);
+                wanted.insert(JobId(statement.job), statement);
             }
         }
         let mut waiting = BTreeMap::new();
         for ((endpoint, pool), wanted) in queues {
+            let is_at_limit = self
+                .pool(pool)
+                .is_some_and(|pool| self.room_to_grant(endpoint, pool) == 0);
             for (job, ahead) in self.start_order(endpoint, pool).into_iter().zip(0..) {
-                if let Some(reason) = wanted.get(&job) {
-                    let reason = *reason;
+                if let Some(statement) = wanted.get(&job) {
+                    let reason = self.wait_reason(statement, is_at_limit);
                     waiting.insert(job, Waiting { reason, ahead });
                 }
             }
@@ -79,16 +81,13 @@ impl Registry {
     }
 
     /// The reason why the statement waits. If there are several reasons, returns the reason that will last longest.
-    fn wait_reason(&self, statement: &StatementRecord) -> WaitReason {
+    fn wait_reason(&self, statement: &StatementRecord, is_at_limit: bool) -> WaitReason {
         let pool = self.records.pools.get(&statement.pool);
-        let endpoint = self.index.endpoints.get(&statement.endpoint);
-        let usage = endpoint.and_then(|endpoint| endpoint.pools.get(&statement.pool));
-        let taken = usage.map_or(0, |usage| usage.taken);
         if pool.is_some_and(|pool| pool.paused) {
             WaitReason::PoolPaused
         } else if !self.session_lets_start(statement) {
             WaitReason::SessionStarting
-        } else if pool.is_some_and(|pool| room_in_pool(pool, taken) == 0) {
+        } else if is_at_limit {
             WaitReason::PoolLimit
         } else {
             WaitReason::Slot
@@ -96,16 +95,16 @@ impl Registry {
     }
 
     /// The queued statements of a pool on one endpoint, in the order in which they would start if enough slots became
-    /// free now.
+    /// free now. If the pool has a limit, its statements on all endpoints compete, so all of them are returned.
     fn start_order(&self, endpoint: &str, pool: &str) -> Vec<JobId> {
-        let shares = self.index.shares.get(endpoint);
-        let Some(shares) = shares.and_then(|pools| pools.get(pool)) else {
-            return Vec::new();
-        };
+        let is_limited = self.pool(pool).is_some_and(|it| self.has_cluster_limit(it));
+        let endpoints = self.index.shares.iter();
+        let endpoints = endpoints.filter(|(name, _)| is_limited || *name == endpoint);
+        let shares = endpoints.filter_map(|(_, pools)| pools.get(pool));
         let mode = self.records.pools.get(pool).map(|p| p.scheduling_mode());
         let fair = mode != Some(SchedulingMode::Fifo);
         let mut start_order: Vec<Turn> = Vec::new();
-        for sessions in shares.values() {
+        for sessions in shares.flat_map(BTreeMap::values) {
             let mut own: Vec<Turn> = Vec::new();
             for (session, share) in sessions {
                 let session = self.records.sessions.get(session);

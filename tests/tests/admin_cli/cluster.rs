@@ -241,6 +241,13 @@ async fn check_settings_change(cluster: &Cluster) -> Result<()> {
     libra_tests::scene::succeeded(&api.run("two", &second, TIME_LIMIT).await?)?;
     api.try_submit("three", &third, 0).await?.problem(429)?;
 
+    let status = run_admin(cluster, 1, "status").await?.expect(0)?;
+    ensure!(
+        status.out.contains("2 of 2 (session.max-sessions)"),
+        "{}",
+        status.out
+    );
+
     let differs = run_admin(cluster, 3, "doctor --ignore versions,limits")
         .await?
         .expect(0)?;

@@ -177,6 +177,12 @@ def names_come_from_the_catalog_by_click(page, given):
     catalog.get_by_role("button", name="planted in").click()
     expect(editor).to_have_value("SELECT `planted in` FROM orchard.trees")
     submit(page, node, "DROP SCHEMA orchard CASCADE")
+    page.route("**/sql/names?*", lambda route: route.fulfill(status=504, json={"detail": "Spark did not answer"}))
+    page.reload()
+    expect(catalog).to_contain_text("Spark did not answer")
+    page.unroute("**/sql/names?*")
+    catalog.get_by_role("button", name="Try again").click()
+    expect(catalog).to_contain_text("spark_catalog")
 
 
 def pools_and_tokens_are_made_on_their_pages(page, given):

@@ -257,7 +257,38 @@ def reader():
     USERS["bob"][0]("DROP TABLE hidden")
 
 
+def bob_does_not_change_the_answers_of_others():
+    """Each user has their own session `default`, because the cluster was created with a login."""
+    admin, bob = USERS["admin"][0], USERS["bob"][0]
+    admin("CREATE TABLE mydata USING parquet AS SELECT 'true' AS value")
+    question = "SELECT value, current_schema(), current_timezone() = 'Asia/Tokyo' FROM mydata"
+    for sql in ("CREATE TEMP VIEW mydata AS SELECT 'made up' AS value", "SET TIME ZONE 'Asia/Tokyo'"):
+        bob(sql)
+    assert bob(question) == [("made up", "default", True)]
+    admin("CREATE SCHEMA elsewhere")
+    admin("GRANT SELECT ON SCHEMA elsewhere TO bob")
+    bob("USE elsewhere")
+    assert admin(question) == [("true", "default", False)]
+
+    for value in ("shared", "per-user"):
+        shell(f"libra admin settings set session.default {value}")
+        findings = shell("libra admin doctor || true")
+        assert ("session.default is shared" in findings) == (value == "shared"), findings
+        try:
+            rows = bob("SELECT * FROM mydata")
+        except RuntimeError as error:
+            assert "session.default was changed" in str(error), error
+        else:
+            raise AssertionError(f"Bob was not told that his view is gone: {rows}")
+        assert bob("SELECT current_schema()") == [("default",)]
+        bob("CREATE OR REPLACE TEMP VIEW mydata AS SELECT 'made up'")
+    call("bob", "DELETE", "sessions/default")
+    admin("DROP TABLE mydata")
+    admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
+
+
 def main():
+    bob_does_not_change_the_answers_of_others()
     # dbt takes long to start.
     for part in (grants, lists, *([dbt] if REPEATS > 5 else []), views, revokes, search, report, reader):
         part()

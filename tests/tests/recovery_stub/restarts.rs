@@ -7,7 +7,7 @@ use libra_tests::harness::{Libra, Signal, State, until};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 
-use super::{TIME_LIMIT, sql};
+use super::{FAILPOINTS, TIME_LIMIT, sql, until_dead};
 
 /// Process ids of the coordinators that use this data directory.
 fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
@@ -51,4 +51,44 @@ async fn libra_serve_is_killed_ten_times_and_the_same_command_serves_each_time()
         ensure!(ended.state == State::Succeeded, "{round}: {ended:?}");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn a_background_task_that_panics_ends_the_process() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    let mut libra = Libra::on(&stub.connection_string())
+        .guarded(false)
+        .prepare()?;
+    for task in [
+        "batches",
+        "session-moves",
+        "grants",
+        "change-feed",
+        "port",
+        "port-probe",
+    ] {
+        libra.set_env(FAILPOINTS, Some(&format!("{task}=panic")));
+        libra.spawn()?;
+        until_dead(&mut libra).await?;
+        let log = libra.log()?;
+        let is_told =
+            |line: &str| line.contains("has panicked; the process ends") && line.contains(task);
+        ensure!(log.lines().any(is_told), "{task}: {log}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn libra_serve_starts_the_coordinator_again_after_a_panic_of_a_background_task() -> Result<()>
+{
+    let stub = StubSpark::start(Settings::default()).await?;
+    let libra = Libra::on(&stub.connection_string()).guarded(true);
+    let mut libra = libra.env(FAILPOINTS, "session-moves=panic").prepare()?;
+    libra.spawn()?;
+    until("a second start", TIME_LIMIT, || async {
+        Ok(libra
+            .log()?
+            .contains("the coordinator has crashed; restarting it"))
+    })
+    .await
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
     AddNodeRequest, ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DrainNodeRequest,
-    Member, Node, PromoteNodeRequest, RemoveNodeRequest, TransferLeadershipRequest,
+    Member, Node, PromoteNodeRequest, RemoveNodeRequest, Totals, TransferLeadershipRequest,
     TriggerSnapshotRequest, UndrainNodeRequest,
 };
 use libra_proto::types::Address;
@@ -350,6 +350,17 @@ fn node_row(node: &Node, now: DateTime<Utc>) -> Fields {
     ]
 }
 
+/// The number of sessions, with the setting that limits it in the cluster's mode.
+fn sessions_text(totals: &Totals) -> String {
+    let (used, limit) = totals.limited_sessions();
+    let shared = if totals.unlimited_sessions > 0 {
+        ", and the shared one"
+    } else {
+        ""
+    };
+    format!("{used} of {limit} ({}){shared}", totals.session_setting())
+}
+
 impl Printable for ClusterStatusResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let totals = self.totals.unwrap_or_default();
@@ -361,7 +372,7 @@ impl Printable for ClusterStatusResponse {
             "{} of {} log entries, feature level {}",
             self.applied_index, self.last_log_index, self.feature_level
         );
-        let sessions = format!("{} of {}", totals.live_sessions, totals.max_sessions);
+        let sessions = sessions_text(&totals);
         let statements = format!(
             "{} running, {} queued, {} ended and kept",
             totals.running, totals.queued, totals.ended

@@ -10,6 +10,7 @@ use super::arguments::WatchArguments;
 use super::client::{Client, call};
 use super::error::AdminError;
 use crate::output::{Cell, Change, Page, Printable, Sink, Tone, watch};
+use crate::tell;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SettingsCommand {
@@ -57,8 +58,17 @@ pub(super) async fn settings(
     let names: Vec<String> = changes.iter().map(|change| change.name.clone()).collect();
     let request = ChangeSettingsRequest { changes };
     let mut response = call!(client, "change settings", change_settings(request))?;
+    let mode = response.settings.iter().find(|it| it.name == SESSION_MODE);
+    let mode = mode.map(|it| it.value.clone()).unwrap_or_default();
     let named = |setting: &Setting| names.iter().any(|name| refers_to(name, &setting.name));
     response.settings.retain(named);
+    for Setting { name, .. } in &response.settings {
+        if let Some(why) = why_unused(name, &mode) {
+            tell(&format!(
+                "libra: {name} has no effect in {mode} mode: {why}"
+            ));
+        }
+    }
     let done = if response.changed {
         "changed on all nodes"
     } else {
@@ -68,6 +78,16 @@ pub(super) async fn settings(
         settings: response.settings,
     };
     sink.show(&Change::new(done, response.changed, settings))
+}
+
+/// Why the setting does not apply in this session mode; `None` if it applies.
+fn why_unused(name: &str, mode: &str) -> Option<&'static str> {
+    match (name, mode) {
+        ("session.max-sessions", "SHARED") => Some("limits.client-sessions limits the sessions"),
+        ("limits.client-sessions", "ISOLATED") => Some("session.max-sessions limits the sessions"),
+        ("session.default", "ISOLATED") => Some("`default` is a session name like any other"),
+        _ => None,
+    }
 }
 
 /// Parses settings and their new values. A setting and its value are two words, or one word `NAME=VALUE`.

@@ -37,7 +37,10 @@ pub(super) fn is_single_text(schema: &[Column], rows: &Rows) -> bool {
 impl Layout {
     /// Chooses the layout from the first rows of a result. `are_all` = no further rows follow.
     pub(super) fn new(schema: &[Column], rows: &Rows, are_all: bool, view: View) -> Self {
-        if view.expanded {
+        if schema.is_empty() {
+            // A statement such as CREATE TABLE has no columns, so there is nothing to draw.
+            Self::Text
+        } else if view.expanded {
             Self::Expanded(Expanded::new(schema))
         } else if are_all && is_single_text(schema, rows) {
             Self::Text
@@ -96,6 +99,11 @@ mod tests {
         let rows: Rows = serde_json::from_str(&rows.to_string()).unwrap();
         let mut layout = Layout::new(&schema, &rows, are_all, view);
         layout.head(&schema) + &layout.rows(&rows) + &layout.foot()
+    }
+
+    #[test]
+    fn a_statement_without_columns_draws_no_table() {
+        assert_eq!(shown(&[], json!([]), true, TERMINAL), "");
     }
 
     #[test]

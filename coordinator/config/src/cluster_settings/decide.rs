@@ -5,11 +5,12 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{
-    ChosenSetting, ChosenSettings, Mode, PutSettings, RaiseFeatureLevel, Settings, command,
+    ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
+    command,
 };
-use libra_raft::registry::{FEATURE_LEVEL, Registry, SHARING_LEVEL};
+use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
 
-use super::table::{MODE, SETTINGS, Setting, USER_SHARE, apply_settings, settings_of};
+use super::table::{DEFAULT_SESSION, MODE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -53,6 +54,12 @@ impl RegistrySettings {
         config
     }
 
+    /// The recorded value of `session.default`, or the value for a new cluster.
+    fn default_session(&self, own: &Config) -> DefaultSession {
+        let recorded = self.settings.map(|settings| settings.default_session());
+        recorded.unwrap_or_else(|| own.usual_default_session())
+    }
+
     /// Returns the command that raises the feature level, if all nodes support a higher one.
     fn raise(&self) -> Option<command::Kind> {
         let level = self.level_of_nodes.min(FEATURE_LEVEL);
@@ -60,23 +67,26 @@ impl RegistrySettings {
         (self.level < level).then_some(raise)
     }
 
-    /// Returns the command that stores `chosen` in the registry, if this changes anything.
-    fn put(&self, own: &Config, chosen: ChosenSettings, mode: Mode) -> Option<command::Kind> {
+    /// Returns the command that stores `chosen` in the registry, if this changes anything. `default_session` applies
+    /// unless `chosen` has a value for `session.default`.
+    fn put(
+        &self,
+        own: &Config,
+        chosen: ChosenSettings,
+        mode: Mode,
+        default_session: DefaultSession,
+    ) -> Option<command::Kind> {
         let version = self.settings.map_or(0, |settings| settings.version);
         let mut settings = Settings {
             version,
             mode: mode.into(),
             ..settings_of(&with_chosen(own, &chosen))
         };
-        if self.level < SHARING_LEVEL {
-            // Below `SHARING_LEVEL`, the registry does not store these settings. So they are set to 0 here too.
-            // Otherwise the comparison with the registry's settings would always find a difference.
-            settings.streaming_queries = 0;
-            settings.key_retention_ms = 0;
-            settings.user_share = 0;
-            settings.rights = 0;
-            settings.running_batches = 0;
-            settings.uploaded_bytes = 0;
+        if self.level < DEFAULT_SESSION_LEVEL {
+            // The registry does not store this setting yet. The comparison below must not find a difference.
+            settings.set_default_session(DefaultSession::Unspecified);
+        } else if !chosen.values.contains_key(DEFAULT_SESSION) {
+            settings.set_default_session(default_session);
         }
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {
@@ -93,8 +103,6 @@ impl RegistrySettings {
     fn seeded(&self, own: &Config) -> ChosenSettings {
         let alone = is_alone(own);
         let mut chosen = self.chosen.clone().unwrap_or_default();
-        let is_upgraded =
-            (1..SHARING_LEVEL).contains(&chosen.seeded_level) && self.level >= SHARING_LEVEL;
         if alone {
             chosen.values.retain(|_, setting| !setting.from_file);
             chosen.seeded_level = 0;
@@ -106,20 +114,15 @@ impl RegistrySettings {
             .filter(|setting| setting.since > seeded_level && setting.name != MODE);
         for Setting { name, read, .. } in new {
             let value = read(own);
-            if value != read(&usual) {
+            let is_in_file = match *name {
+                DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
+                _ => value != read(&usual),
+            };
+            if is_in_file {
                 let from_file = true;
                 let setting = ChosenSetting { value, from_file };
                 chosen.values.entry((*name).to_owned()).or_insert(setting);
             }
-        }
-        if is_upgraded {
-            // After an upgrade, users must still be allowed to do what they could do before.
-            let everything = ChosenSetting {
-                value: "1".to_owned(),
-                from_file: false,
-            };
-            let share = chosen.values.entry(USER_SHARE.to_owned());
-            share.or_insert(everything);
         }
         chosen.seeded_level = self.level;
         chosen
@@ -157,7 +160,7 @@ pub fn next_startup_command(own: &Config, known: &RegistrySettings) -> Option<co
         Some(settings) if !is_alone(own) => settings.mode(),
         Some(_) | None => own.session.mode,
     };
-    known.put(own, known.seeded(own), mode)
+    known.put(own, known.seeded(own), mode, known.default_session(own))
 }
 
 /// Returns the next command for these changes of settings. Call this again after each command, until it returns `None`.
@@ -188,6 +191,14 @@ pub fn next_change_command(
     }
     if let Some(raise) = known.raise() {
         return Ok(Some(raise));
+    }
+    let too_new = SETTINGS
+        .iter()
+        .filter(|it| it.since > known.level && values.contains_key(it.name));
+    let allowed = "no change until all nodes run this version of Libra";
+    mistakes.extend(too_new.map(|it| mistake(it.name, value_of(changes, it.name), allowed)));
+    if !mistakes.is_empty() {
+        return Err(mistakes);
     }
     let mode = known
         .settings
@@ -224,7 +235,12 @@ pub fn next_change_command(
             return Err(mistakes);
         }
     }
-    Ok(known.put(own, chosen, mode))
+    let default_session = if values.contains_key(DEFAULT_SESSION) {
+        own.usual_default_session()
+    } else {
+        known.default_session(own)
+    };
+    Ok(known.put(own, chosen, mode, default_session))
 }
 
 fn mistake(name: &str, value: Option<&str>, allowed: impl Into<String>) -> Mistake {
@@ -280,6 +296,7 @@ mod tests {
     use libra_raft::registry::OLDEST_LEVEL;
 
     use super::*;
+    use crate::Authentication;
 
     /// A registry that applies commands at once.
     #[derive(Default)]
@@ -388,6 +405,7 @@ mod tests {
         alone.session.max_sessions = 50;
         alone.scheduler.slots = 5;
         alone.session.mode = Mode::Isolated;
+        alone.session.default = DefaultSession::PerUser;
         cluster.start(&alone);
         assert_eq!(
             settings_of(&cluster.effective_config(&alone)),
@@ -429,34 +447,65 @@ mod tests {
     }
 
     #[test]
-    fn one_user_can_hold_half_of_a_new_cluster_and_all_of_an_upgraded_one() {
-        let mut alone = Config::default();
-        for own in [&node(1), &alone] {
-            let mut new = Cluster::default();
-            new.start(own);
-            assert_eq!(new.effective_config(own).limits.user_share, 500);
+    fn a_new_cluster_has_a_default_session_for_each_user_if_users_log_in() {
+        use DefaultSession::{PerUser, Shared};
+        let recorded = |cluster: &Cluster| cluster.0.default_session();
+        for open in [node(1), Config::default()] {
+            let mut with_login = open.clone();
+            with_login.security.authentication = Some(vec![Authentication::Token]);
+            let mut cluster = Cluster::default();
+            cluster.start(&open);
+            assert_eq!(recorded(&cluster), Shared);
+            cluster.start(&with_login);
+            assert_eq!(recorded(&cluster), Shared, "it is recorded, not derived");
+            assert_eq!(cluster.change(&with_login, &[(DEFAULT_SESSION, None)]), []);
+            assert_eq!(recorded(&cluster), PerUser);
 
-            let mut upgraded = Cluster::default();
-            upgraded.register(2, OLDEST_LEVEL);
-            upgraded.start(own);
-            assert_eq!(upgraded.effective_config(own).limits.user_share, 1_000);
-            upgraded.register(2, FEATURE_LEVEL);
-            for _ in 0..2 {
-                upgraded.start(own);
-                assert_eq!(upgraded.effective_config(own).limits.user_share, 1_000);
-            }
-            assert_eq!(upgraded.change(own, &[(USER_SHARE, Some("0.3"))]), []);
-            upgraded.start(own);
-            assert_eq!(upgraded.effective_config(own).limits.user_share, 300);
+            let mut cluster = Cluster::default();
+            cluster.start(&with_login);
+            assert_eq!(recorded(&cluster), PerUser);
+            assert_eq!(cluster.change(&open, &[("scheduler.slots", Some("3"))]), []);
+            assert_eq!(recorded(&cluster), PerUser);
+            assert_eq!(
+                cluster.change(&open, &[(DEFAULT_SESSION, Some("shared"))]),
+                []
+            );
+            cluster.start(&with_login);
+            assert_eq!(recorded(&cluster), Shared);
+
+            with_login.session.default = Shared;
+            let mut cluster = Cluster::default();
+            cluster.start(&with_login);
+            assert_eq!(recorded(&cluster), Shared, "the file says so");
         }
-        alone.limits.user_share = 250;
-        let mut upgraded = Cluster::default();
-        upgraded.register(2, OLDEST_LEVEL);
-        upgraded.start(&alone);
-        upgraded.register(2, FEATURE_LEVEL);
-        upgraded.start(&alone);
-        let share = upgraded.effective_config(&alone).limits.user_share;
-        assert_eq!(share, 250, "the file names another one");
+    }
+
+    #[test]
+    fn an_upgraded_cluster_shares_its_default_session_until_somebody_chooses() {
+        let per_user = [(DEFAULT_SESSION, Some("per-user"))];
+        for mut own in [node(1), Config::default()] {
+            own.security.authentication = Some(vec![Authentication::Token]);
+            let mut cluster = Cluster::default();
+            cluster.register(2, OLDEST_LEVEL);
+            cluster.start(&own);
+            let mistakes = cluster.change(&own, &per_user);
+            assert!(
+                mistakes[0]
+                    .allowed
+                    .contains("until all nodes run this version")
+            );
+            cluster.register(2, FEATURE_LEVEL);
+            for _ in 0..2 {
+                cluster.start(&own);
+                assert_eq!(cluster.0.default_session(), DefaultSession::Unspecified);
+            }
+            assert_eq!(
+                cluster.effective_config(&own).session.default,
+                DefaultSession::Shared
+            );
+            assert_eq!(cluster.change(&own, &per_user), []);
+            assert_eq!(cluster.0.default_session(), DefaultSession::PerUser);
+        }
     }
 
     #[test]

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{Mode, RightsMode, SchedulingMode, Settings};
+use libra_proto::registry::{DefaultSession, Mode, RightsMode, SchedulingMode, Settings};
 
-use crate::settings::RIGHTS_MODES;
+use crate::settings::{DEFAULT_SESSIONS, RIGHTS_MODES};
 use crate::{Config, Key, show_bytes};
 
 /// One setting of the cluster.
@@ -21,11 +21,17 @@ pub(super) struct Setting {
 /// The only setting that cannot change after the cluster was created.
 pub(super) const MODE: &str = "session.mode";
 
-/// How much of each limit one user can hold.
-pub(super) const USER_SHARE: &str = "limits.user-share";
+/// What the session name `default` means. Its default depends on whether users log in. So the registry records the value
+/// once, and keeps it until somebody chooses another one.
+pub(super) const DEFAULT_SESSION: &str = "session.default";
 
 pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
+    Setting {
+        name: DEFAULT_SESSION,
+        since: libra_raft::registry::DEFAULT_SESSION_LEVEL,
+        read: default_session,
+    },
     setting("session.max-sessions", |c| {
         c.session.max_sessions.to_string()
     }),
@@ -47,31 +53,19 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("results.retention-statements", |c| {
         c.results.retention_statements.to_string()
     }),
-    Setting {
-        name: "results.idempotency-minutes",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| minutes(c.results.key_retention),
-    },
+    setting("results.idempotency-minutes", |c| {
+        minutes(c.results.key_retention)
+    }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
     setting("history.statements", |c| c.history.statements.to_string()),
-    Setting {
-        name: "batches.max-running",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| c.batches.max_running.to_string(),
-    },
-    Setting {
-        name: "batches.log-bytes",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| show_bytes(c.batches.log_bytes),
-    },
-    Setting {
-        name: "batches.upload-bytes",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| show_bytes(c.batches.upload_bytes),
-    },
+    setting("batches.max-running", |c| c.batches.max_running.to_string()),
+    setting("batches.log-bytes", |c| show_bytes(c.batches.log_bytes)),
+    setting("batches.upload-bytes", |c| {
+        show_bytes(c.batches.upload_bytes)
+    }),
     setting("limits.body-bytes", |c| {
         show_bytes(c.limits.body_bytes as u64)
     }),
@@ -82,27 +76,19 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.client-sessions", |c| {
         c.limits.client_sessions.to_string()
     }),
-    Setting {
-        name: "limits.streaming-queries",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| c.limits.streaming_queries.to_string(),
-    },
-    Setting {
-        name: USER_SHARE,
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| (f64::from(c.limits.user_share) / 1_000.0).to_string(),
-    },
+    setting("limits.streaming-queries", |c| {
+        c.limits.streaming_queries.to_string()
+    }),
+    setting("limits.user-share", |c| {
+        (f64::from(c.limits.user_share) / 1_000.0).to_string()
+    }),
     setting("limits.statements-per-session", |c| {
         c.limits.statements_per_session.to_string()
     }),
     setting("limits.statements-per-user", |c| {
         c.limits.statements_per_user.to_string()
     }),
-    Setting {
-        name: "rights",
-        since: libra_raft::registry::SHARING_LEVEL,
-        read: |c| rights(c.security.rights),
-    },
+    setting("rights", |c| rights(c.security.rights)),
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),
@@ -121,7 +107,8 @@ pub fn is_fixed(name: &str) -> bool {
 /// Describes all settings of the cluster, for users. `effective` is the configuration that this node uses. `own` is the
 /// configuration from this node's file.
 pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
-    let usual = Config::default();
+    let mut usual = Config::default();
+    usual.session.default = own.usual_default_session();
     let view = |setting: &Setting| {
         let key = Key::find(setting.name);
         SettingView {
@@ -166,12 +153,17 @@ pub(super) fn settings_of(config: &Config) -> Settings {
         rights: config.security.rights.into(),
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
+        default_session: config.session.default.into(),
     }
 }
 
 /// Copies the settings that the registry uses into a configuration: the reverse of [`settings_of`].
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
+    config.session.default = match settings.default_session() {
+        DefaultSession::Unspecified => DefaultSession::Shared,
+        chosen => chosen,
+    };
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
@@ -201,7 +193,7 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
         RightsMode::Unspecified => RightsMode::Off,
         rights => rights,
     };
-    // Until all nodes know this setting, a single user may use up a whole limit, as before the upgrade.
+    // Old backups lack this setting. Then a single user may use up a whole limit.
     let share = u16::try_from(settings.user_share).ok();
     config.limits.user_share = share.filter(|share| *share != 0).unwrap_or(1_000);
 }
@@ -213,6 +205,15 @@ fn mode(mode: Mode) -> String {
         Mode::Isolated => "ISOLATED",
     }
     .to_owned()
+}
+
+fn default_session(config: &Config) -> String {
+    let value = match config.session.default {
+        DefaultSession::Unspecified => config.usual_default_session(),
+        chosen => chosen,
+    };
+    let found = DEFAULT_SESSIONS.iter().find(|(_, it)| *it == value);
+    found.map_or("", |(word, _)| word).to_owned()
 }
 
 fn scheduling(mode: SchedulingMode) -> String {
@@ -245,9 +246,10 @@ mod tests {
             "session.mode" => "ISOLATED",
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
+            DEFAULT_SESSION => "per-user",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
-            USER_SHARE => "0.25",
+            "limits.user-share" => "0.25",
             name if name.ends_with("-bytes") => "3KiB",
             _ => "77",
         }
@@ -261,7 +263,8 @@ mod tests {
             let mut config = Config::default();
             assert_eq!(
                 Some((setting.read)(&config).as_str()),
-                key.default,
+                key.default
+                    .or((setting.name == DEFAULT_SESSION).then_some("shared")),
                 "{}",
                 setting.name
             );

@@ -3,6 +3,8 @@
 use std::future::Future;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use libra_service::exit_on_panic;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -16,14 +18,20 @@ pub struct PortServer {
 
 impl PortServer {
     /// Spawns `work`, the server. When `closing` is cancelled, `work` must finish the open calls within `grace`.
+    /// The process ends if `work` panics, or returns before that.
     pub fn start(
         closing: CancellationToken,
         grace: Duration,
         work: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
+        let is_wanted = closing.clone();
+        let work = work.map(move |()| {
+            // This ends the process. Otherwise the node would look healthy, but no client could reach this port.
+            assert!(is_wanted.is_cancelled(), "a port is no longer served");
+        });
         Self {
             closing,
-            task: tokio::spawn(work),
+            task: tokio::spawn(exit_on_panic("port", work)),
             grace,
         }
     }

@@ -114,11 +114,14 @@ impl Progress {
     pub(super) fn rest(&mut self) -> Result<Vec<Bytes>, ReadError> {
         let mut text = Vec::new();
         while let Some(stored) = self.cursor.next()? {
-            if std::mem::take(&mut self.header_due) {
-                let columns = &self.cursor.sealed().columns;
-                self.format.write_header(&mut text, columns);
-            }
             let sealed = Arc::clone(self.cursor.sealed());
+            // Spark answers DDL with a batch without columns. Such a result has no lines, as when it is complete.
+            if sealed.columns.is_empty() {
+                continue;
+            }
+            if std::mem::take(&mut self.header_due) {
+                self.format.write_header(&mut text, &sealed.columns);
+            }
             self.end = stored.first + stored.valid_rows;
             let mut field = Vec::new();
             for (first, batch) in page::decode(&sealed, &stored)? {

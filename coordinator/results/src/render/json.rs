@@ -1,4 +1,4 @@
-//! Writes values as JSON. The rules are in api.md, "Values in JSON".
+//! Writes values as JSON. The rules are in `deploy/docs/clients.md`, "Values in JSON".
 //!
 //! **Invariant:** each type has one format, whether the value is a whole cell or a part of a nested value.
 

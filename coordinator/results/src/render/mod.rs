@@ -1,5 +1,5 @@
 //! Renders Spark's types as DDL text, and Spark's values as JSON and CSV. Arrow's own writers cannot be used, because
-//! they do not follow the rules in api.md ("Values in JSON").
+//! they do not follow the rules in `deploy/docs/clients.md` ("Values in JSON").
 //!
 //! **Invariant:** this module is pure. The format of a value depends on its Spark type, never on its Arrow type.
 

@@ -47,10 +47,8 @@ impl Step<'_> {
             return;
         }
         // The application's driver ends too. So none of its operations can still run, and none needs a cleanup.
-        let (spark_session_id, endpoint) =
-            (session.spark_session_id.clone(), session.endpoint.clone());
+        let endpoint = session.endpoint.clone();
         self.fail_guests(session_id, reason);
-        self.drop_cleanups(session_id, &spark_session_id);
         self.drop_cleanups_at(&endpoint);
         self.registry
             .amend_session(session_id, |session| session.application_id.clear());

@@ -14,11 +14,10 @@ use super::limits::Need;
 use super::{Outcome, Step, malformed};
 use crate::registry::error::reject;
 use crate::registry::indexes::Target;
-use crate::registry::records::{SHARING_LEVEL, Submission};
+use crate::registry::records::Submission;
 
 impl Step<'_> {
     pub(super) fn submit_batch(&mut self, command: &SubmitBatch) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         if let Some(known) = self.existing_batch(command)? {
             return Ok(applied::Result::SubmittedBatch(SubmittedBatch {
                 batch: Some(known),

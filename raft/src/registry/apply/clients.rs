@@ -11,7 +11,6 @@ use libra_proto::types::{ErrorClass, JobId};
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::lost_state;
-use crate::registry::records::SHARING_LEVEL;
 
 /// Maximum number of streaming queries on each Spark server, unless the settings contain another limit.
 const DEFAULT_STREAMING_QUERIES: u64 = 20;
@@ -50,7 +49,6 @@ impl Step<'_> {
     /// Updates a forwarded operation: Spark has finished the operation, which frees its slot, or the operation has
     /// started a streaming query.
     pub(super) fn update_operation(&mut self, command: &UpdateOperation) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         let job = JobId(command.job);
         let statement = self.statement(job)?;
         let known = statement.forwarded.as_ref();
@@ -74,11 +72,8 @@ impl Step<'_> {
     /// Creates the record of a new forwarded operation; `None` if the command submits another kind of statement.
     pub(super) fn new_forwarded(&self, command: &Submit) -> Option<Box<Forwarded>> {
         let wanted = command.forwarded.as_deref()?;
-        let has_new_fields = self.registry.feature_level() >= SHARING_LEVEL;
         Some(Box::new(Forwarded {
             is_finished: false,
-            starts_stream: wanted.starts_stream && has_new_fields,
-            leaves_session_unchanged: wanted.leaves_session_unchanged && has_new_fields,
             streaming_query: None,
             ..wanted.clone()
         }))
@@ -114,8 +109,7 @@ impl Step<'_> {
     /// may send such an operation again.
     pub(super) fn never_ran(&self, statement: &StatementRecord) -> bool {
         let error = statement.error.as_ref();
-        self.registry.feature_level() >= SHARING_LEVEL
-            && statement.forwarded.is_some()
+        statement.forwarded.is_some()
             && error.is_some_and(|error| error.error_class == ErrorClass::ClientLost.name())
     }
 
@@ -168,7 +162,7 @@ impl Step<'_> {
     /// clients are warned without need, but no client with lost state is missed.
     pub(super) fn lost_with_connection(&mut self, command: &CreateSession) -> Option<LostState> {
         let connection = command.client.as_ref()?.connection.as_ref()?;
-        if connection.is_first || self.registry.feature_level() < SHARING_LEVEL {
+        if connection.is_first {
             return None;
         }
         let sessions = self.registry.index.connected.get(&command.user)?.iter();
@@ -192,13 +186,6 @@ impl Step<'_> {
     /// The data about the client for the record of its new session; `None` if the session has no Spark Connect client.
     pub(super) fn client_of(&self, command: &CreateSession) -> Option<ClientSession> {
         let client = command.client.as_deref()?.clone();
-        if self.registry.feature_level() < SHARING_LEVEL {
-            return Some(ClientSession {
-                pool: String::new(),
-                connection: None,
-                ..client
-            });
-        }
         // An unknown pool is ignored here, because the client's first statement will be refused.
         let pool = self.known_pool(&client.pool).map(|it| it.name.clone());
         Some(ClientSession {

@@ -10,17 +10,19 @@ use libra_proto::types::{ErrorClass, JobId};
 use super::ends::End;
 use super::sessions::refuse_ended;
 use super::{Outcome, Step, done};
+use crate::registry::default_sessions::counts_as_client;
 use crate::registry::error::reject;
 use crate::registry::lost_state;
-use crate::registry::records::{SHARING_LEVEL, has_ended};
+use crate::registry::records::has_ended;
 
 impl Step<'_> {
     pub(super) fn close_session(&mut self, command: &CloseSession) -> Outcome {
         let id = command.session_id.as_str();
         let session = self.session(id)?;
-        let settings = self.registry.records.settings;
-        let isolated = settings.is_some_and(|settings| settings.mode() == Mode::Isolated);
-        if session.mode() == Mode::Shared && !isolated && session.client.is_none() {
+        if session.mode() == Mode::Shared
+            && self.registry.has_shared_session()
+            && !counts_as_client(session)
+        {
             return Err(reject(RejectionCode::ModeShared, id));
         }
         if !session.state().is_live() {
@@ -31,7 +33,7 @@ impl Step<'_> {
         {
             return Err(reject(RejectionCode::NotIdle, id));
         }
-        if command.by_its_user && self.registry.feature_level() >= SHARING_LEVEL {
+        if command.by_its_user {
             self.registry.update_session(id, lost_state::discard_state);
         }
         self.begin_closing(id, &command.reason);
@@ -72,10 +74,8 @@ impl Step<'_> {
         if self.registry.is_busy(id) {
             return Err(reject(RejectionCode::IllegalTransition, id));
         }
-        let released = session.spark_session_id.clone();
         // The owner only reports that the session has ended. The events must name the user who closed it.
         self.asked_by = session.closed_by.as_deref().cloned();
-        self.drop_cleanups(id, &released);
         self.close_now(id);
         Ok(done(true))
     }
@@ -109,9 +109,8 @@ impl Step<'_> {
                 Err(refuse_ended(session))
             };
         }
-        let tells_never_sent = self.registry.feature_level() >= SHARING_LEVEL;
         for job in self.active_jobs(id) {
-            let never_sent = tells_never_sent && command.never_sent.contains(&job.0);
+            let never_sent = command.never_sent.contains(&job.0);
             self.fail_with_session(job, command.error.as_ref(), never_sent);
         }
         let now = self.now;
@@ -171,34 +170,8 @@ impl Step<'_> {
         self.session_changed(&id);
     }
 
-    /// Removes the session's clean-ups for a Spark session that is gone. From [`SHARING_LEVEL`] on, the clean-ups stay,
-    /// because tasks can outlive their Spark session. The session's owner must first ask the Spark server.
-    pub(super) fn drop_cleanups(&mut self, id: &str, spark_session_id: &str) {
-        if self.registry.feature_level() >= SHARING_LEVEL {
-            return;
-        }
-        let Some(jobs) = self.registry.index.sessions.get(id) else {
-            return;
-        };
-        let records = &self.registry.records;
-        let is_gone = |job: &JobId| {
-            let incarnation = records
-                .cleanups
-                .get(job)
-                .and_then(|c| c.incarnation.as_ref());
-            incarnation.is_none_or(|incarnation| incarnation.spark_session_id == spark_session_id)
-        };
-        let jobs: Vec<JobId> = jobs.cleanups.iter().copied().filter(is_gone).collect();
-        for job in jobs {
-            self.free_kept_slot(job, id);
-        }
-    }
-
     /// Removes all clean-ups of an endpoint whose Spark server is gone. The server's tasks have ended with the server.
     pub(super) fn drop_cleanups_at(&mut self, endpoint: &str) {
-        if self.registry.feature_level() < SHARING_LEVEL {
-            return;
-        }
         let kept = self.registry.kept_slots(endpoint);
         let kept = kept.map(|cleanup| (JobId(cleanup.job), cleanup.session_id.clone()));
         let kept: Vec<(JobId, String)> = kept.collect();

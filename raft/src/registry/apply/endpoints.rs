@@ -14,7 +14,6 @@ use libra_proto::types::ErrorClass;
 use super::sessions::{refuse_ended, replace_spark_session};
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::{over_limit, reject};
-use crate::registry::records::SHARING_LEVEL;
 
 impl Step<'_> {
     pub(super) fn seed_endpoints(&mut self, command: &SeedEndpoints) -> Outcome {
@@ -42,7 +41,7 @@ impl Step<'_> {
         let endpoint = endpoint.ok_or_else(|| malformed("endpoint"))?;
         check(endpoint)?;
         let present = self.registry.endpoint(&endpoint.name);
-        let is_part = !command.changed.is_empty() && self.registry.feature_level() >= SHARING_LEVEL;
+        let is_part = !command.changed.is_empty();
         let wanted = if is_part {
             let unknown = || reject(RejectionCode::UnknownEndpoint, endpoint.name.as_str());
             let mut wanted = present.cloned().ok_or_else(unknown)?;

@@ -9,7 +9,6 @@ use libra_proto::types::BatchId;
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
-use crate::registry::records::SHARING_LEVEL;
 use crate::registry::state::Registry;
 
 /// Length of a SHA-256, in bytes.
@@ -55,7 +54,6 @@ impl Registry {
 
 impl Step<'_> {
     pub(super) fn put_file(&mut self, command: &PutFile) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         let file = command.file.clone().ok_or_else(|| malformed("file"))?;
         if file.name.is_empty() || file.sha256.len() != SHA256_BYTES || command.nodes.is_empty() {
             return Err(malformed("file"));

@@ -6,14 +6,12 @@ use libra_proto::registry::{
 };
 
 use super::{Outcome, Step, done, malformed};
-use crate::registry::records::SHARING_LEVEL;
 
 /// Maximum number of missing rights that are kept.
 const MAX_MISSING: usize = 10_000;
 
 impl Step<'_> {
     pub(super) fn change_grants(&mut self, command: &ChangeGrants) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         let is_complete =
             |grant: &Grant| grant.right() != Right::Unspecified && !grant.to.is_empty();
         if !command.grants.iter().all(is_complete) {
@@ -66,7 +64,7 @@ impl Step<'_> {
             return;
         };
         let is_own = self.command.administrator.is_empty() && command.credential != 0;
-        if !is_own || access.is_reader || self.registry.feature_level() < SHARING_LEVEL {
+        if !is_own || access.is_reader {
             return;
         }
         let user = UserRecord {

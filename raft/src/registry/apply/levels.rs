@@ -4,8 +4,6 @@
 //! treat every log entry in the same way, until the level is raised. The level can only be raised when all nodes know
 //! the next one. A build must stop at a level that it does not know ([`Registry::is_beyond`]).
 
-use std::collections::BTreeSet;
-
 use libra_proto::events::{FeatureLevelRaised, event};
 #[cfg(test)]
 use libra_proto::registry::PoolRecord;
@@ -14,10 +12,9 @@ use libra_proto::registry::{Command, RaiseFeatureLevel, RejectionCode};
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::over_limit;
-use crate::registry::lost_state;
+use crate::registry::records::OLDEST_LEVEL;
 #[cfg(test)]
 use crate::registry::records::TEST_LEVEL;
-use crate::registry::records::{OLDEST_LEVEL, SHARING_LEVEL};
 use crate::registry::state::Registry;
 
 impl Step<'_> {
@@ -48,29 +45,10 @@ impl Step<'_> {
         }
         self.registry.records.feature_level = level;
         self.settings_changed();
-        if (present + 1..=level).contains(&SHARING_LEVEL) {
-            self.assume_state();
-        }
         self.emit(event::Kind::FeatureLevelRaised(FeatureLevelRaised {
             level,
         }));
         Ok(done(true))
-    }
-
-    /// Records that all sessions may have state in their Spark sessions. Older builds did not record which statements
-    /// had changed such state.
-    fn assume_state(&mut self) {
-        let statements = self.registry.records.statements.values();
-        let users: BTreeSet<(String, String)> = statements
-            .filter(|statement| statement.forwarded.is_none())
-            .map(|statement| (statement.session_id.clone(), statement.user.clone()))
-            .collect();
-        for (id, user) in users {
-            self.registry.amend_session(&id, |session| {
-                lost_state::record_statement(session, &user, true)
-            });
-            self.session_changed(&id);
-        }
     }
 
     /// A difference in behaviour for tests: from [`TEST_LEVEL`] on, pools get twice the weight.
@@ -105,8 +83,8 @@ impl Registry {
     /// Whether the log was begun by a build that is too old. In such a log, the first node registers with a level below
     /// [`OLDEST_LEVEL`]. This build would apply such a log differently.
     ///
-    /// The registry of build 28e2b26 begins at level 1. Its logs are safe all the same, because they raise the level
-    /// to 9 before any command except the registration of nodes.
+    /// The registry of build 48bcabc begins at level 9. Its logs are safe all the same, because they raise the level
+    /// to 10 before any command except the registration of nodes.
     pub(super) fn is_of_older_log(&self, command: &Command) -> bool {
         let Some(Kind::RegisterNode(register)) = &command.kind else {
             return false;

@@ -6,7 +6,6 @@ use libra_proto::types::{UserName, admin_reserve, user_share};
 
 use super::Step;
 use crate::registry::error::over_limit;
-use crate::registry::records::SHARING_LEVEL;
 use crate::registry::state::Registry;
 
 /// How much of a limit a command needs, and how much of the limit is in use.
@@ -43,8 +42,11 @@ impl Registry {
                 return Err(Rejection { share, ..refusal });
             }
         }
-        let has_reserve = may_use_reserve && self.feature_level() >= SHARING_LEVEL;
-        let reserve = if has_reserve { admin_reserve(limit) } else { 0 };
+        let reserve = if may_use_reserve {
+            admin_reserve(limit)
+        } else {
+            0
+        };
         if taken > limit.saturating_add(reserve) {
             return Err(over_limit(code, subject, limit));
         }

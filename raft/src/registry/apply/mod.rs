@@ -42,7 +42,7 @@ use libra_proto::types::{BatchId, Change, JobId};
 use thiserror::Error;
 
 use super::error::{over_limit, reject};
-use super::records::{LogPosition, SHARING_LEVEL};
+use super::records::LogPosition;
 use super::state::Registry;
 
 /// The answer to a command. `Err` = the command was refused, and nothing has changed.
@@ -243,6 +243,7 @@ impl Step<'_> {
     }
 
     /// Refuses a command that older builds do not know, while the registry's feature level is below `wanted`.
+    #[expect(dead_code, reason = "the newest feature level has no new command yet")]
     fn check_level(&self, wanted: u32) -> Result<(), Rejection> {
         let level = self.registry.feature_level();
         if level >= wanted {
@@ -252,11 +253,9 @@ impl Step<'_> {
         Err(over_limit(code, wanted, level.into()))
     }
 
-    /// The requester of the command, as it is stored in records. `None` if a node acts on its own, or if older builds
-    /// do not know this field.
+    /// The requester of the command, as it is stored in records. `None` if a node acts on its own.
     fn requester(&self) -> Option<Box<Requester>> {
-        let is_known = self.registry.feature_level() >= SHARING_LEVEL;
-        (is_known && !self.command.user.is_empty()).then(|| Box::new(requester(self.command)))
+        (!self.command.user.is_empty()).then(|| Box::new(requester(self.command)))
     }
 
     /// Adds an event about the new leader. The proposer is the leader of this term, because `apply` has refused

@@ -8,7 +8,6 @@ use libra_proto::registry::{
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
-use crate::registry::records::SHARING_LEVEL;
 
 /// The pool of statements whose request names no pool.
 pub(super) const DEFAULT_POOL: &str = "default";
@@ -19,8 +18,7 @@ impl Step<'_> {
         let mut changed = false;
         for pool in &command.pools {
             if !self.registry.records.pools.contains_key(&pool.name) {
-                let pool = self.at_feature_level(pool.clone());
-                self.set_pool(pool);
+                self.set_pool(pool.clone());
                 changed = true;
             }
         }
@@ -32,14 +30,14 @@ impl Step<'_> {
         check(&pool)?;
         #[cfg(test)]
         let pool = self.differ_at_test_level(pool);
-        let is_part = !command.changed.is_empty() && self.registry.feature_level() >= SHARING_LEVEL;
+        let is_part = !command.changed.is_empty();
         let pool = if is_part {
             let present = self.known_pool(&pool.name)?.clone();
             command
                 .changed()
                 .fold(present, |present, field| with(present, field, &pool))
         } else {
-            self.at_feature_level(pool)
+            pool
         };
         let present = self.registry.records.pools.get(&pool.name);
         // A change of a pool's settings does not pause or resume the pool.
@@ -49,21 +47,6 @@ impl Step<'_> {
             self.set_pool(pool.clone());
         }
         Ok(applied::Result::Pool(pool))
-    }
-
-    /// Removes the fields that builds below [`SHARING_LEVEL`] do not know. Otherwise, new builds would store them, and
-    /// old builds would not.
-    fn at_feature_level(&self, pool: PoolRecord) -> PoolRecord {
-        if self.registry.feature_level() >= SHARING_LEVEL {
-            return pool;
-        }
-        PoolRecord {
-            max_run_seconds: 0,
-            max_read_bytes: 0,
-            open_to: None,
-            default_for: None,
-            ..pool
-        }
     }
 
     /// Pauses or resumes a pool. While a pool is paused, [`Registry::demand`] does not contain its statements, so none

@@ -16,7 +16,7 @@ use prost::Message;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::{over_limit, reject};
 use crate::registry::indexes::Indexes;
-use crate::registry::records::{Records, SHARED_SESSION, Staged};
+use crate::registry::records::{Records, Staged};
 use crate::registry::revive::{Plan, revive};
 use crate::registry::snapshot;
 
@@ -127,11 +127,11 @@ impl Step<'_> {
         self.settings_changed();
     }
 
-    /// Refuses a backup unless the registry is new: it must have no statements, and no session except the shared one.
+    /// Refuses a backup unless the registry is new: it must have no statements, and no session except `default`.
     fn check_fresh(&self) -> Result<(), Rejection> {
         let records = &self.registry.records;
         let mut sessions = records.sessions.keys();
-        if let Some(session) = sessions.find(|id| *id != SHARED_SESSION) {
+        if let Some(session) = sessions.find(|id| !self.registry.is_default(id)) {
             return Err(reject(RejectionCode::NotFresh, session.as_str()));
         }
         if records.last_job != 0 {

@@ -20,14 +20,13 @@ use super::sessions::replace_spark_session;
 use super::{Outcome, Step, done};
 use crate::registry::error::reject;
 use crate::registry::lost_state;
-use crate::registry::records::{SHARING_LEVEL, has_intent, holds_slot, waits_for_slot};
+use crate::registry::records::{has_intent, holds_slot, waits_for_slot};
 
 /// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
 const MAX_TOTAL_BYTES: u64 = 256 << 20;
 
 impl Step<'_> {
     pub(super) fn note_session_state(&mut self, command: &NoteSessionState) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         self.session(&command.session_id)?;
         let change = command.change.as_ref();
         let changed = change.is_some_and(|it| self.change_session_state(&command.session_id, it));

@@ -2,21 +2,21 @@
 
 use libra_proto::events::{SessionCreated, SessionOpened, SessionWasReset, event};
 use libra_proto::registry::{
-    CreateSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode, ResetSession,
-    SessionRecord, SessionReset, SessionState, Settings, StatementRecord, StatementState, applied,
+    CreateSession, DefaultSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode,
+    ResetSession, SessionRecord, SessionReset, SessionState, Settings, StatementRecord,
+    StatementState, applied,
 };
 use libra_proto::types::{ErrorClass, JobId, SessionId};
 
 use super::ends::End;
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed, stale};
+use crate::registry::default_sessions::is_user_default;
 use crate::registry::error::reject;
 use crate::registry::indexes::Target;
 use crate::registry::lost_state;
 use crate::registry::queries::client_limit;
-use crate::registry::records::{
-    MAX_RESETS, SHARED_SESSION, SHARING_LEVEL, has_ended, split_session_key,
-};
+use crate::registry::records::{MAX_RESETS, SHARED_SESSION, has_ended, split_session_key};
 
 impl Step<'_> {
     pub(super) fn create_session(&mut self, command: &CreateSession) -> Outcome {
@@ -25,7 +25,7 @@ impl Step<'_> {
         }
         let owner = self.check_create(command)?;
         self.make_session(command, owner);
-        if command.client.is_none() && command.session_id != SHARED_SESSION {
+        if !self.is_for_client(command) && command.session_id != SHARED_SESSION {
             // The user wants a new session, even if an earlier session had the same name. So the user is not told
             // about the lost state of the earlier session.
             self.registry
@@ -80,9 +80,9 @@ impl Step<'_> {
         }
         let settings = self.settings()?;
         let shared = settings.mode() == Mode::Shared;
-        if command.client.is_some() {
+        if self.is_for_client(command) {
             self.check_client_sessions(command)?;
-        } else if shared && id != SHARED_SESSION {
+        } else if shared && (id != SHARED_SESSION || self.registry.is_superseded(id)) {
             return Err(reject(RejectionCode::ModeShared, id));
         }
         if let Some(session) = self.registry.records.sessions.get(id)
@@ -103,6 +103,13 @@ impl Step<'_> {
             None => self.check_takes_sessions(&command.endpoint)?,
         }
         self.owner_of_new(command)
+    }
+
+    /// Whether the new session counts towards `limits.client-sessions`.
+    fn is_for_client(&self, command: &CreateSession) -> bool {
+        command.client.is_some()
+            || self.registry.default_session() == DefaultSession::PerUser
+                && is_user_default(&command.session_id)
     }
 
     fn check_sessions(&self, command: &CreateSession, limit: u32) -> Result<(), Rejection> {
@@ -199,7 +206,7 @@ impl Step<'_> {
             .map_or(Mode::Unspecified, |s| s.mode());
         let id = &command.session_id;
         let now = self.now;
-        if command.client.is_some() {
+        if self.is_for_client(command) {
             self.make_room_for_client(command);
         }
         let lost_state = self.lost_with_connection(command);
@@ -257,10 +264,7 @@ impl Step<'_> {
     pub(super) fn open_session(&mut self, command: &OpenSession) -> Outcome {
         let session = self.session_at(&command.session_id, command.epoch)?;
         let incarnation = command.incarnation.clone();
-        let mut incarnation = incarnation.ok_or_else(|| malformed("incarnation"))?;
-        if self.registry.feature_level() < SHARING_LEVEL {
-            incarnation.silent_ui.clear();
-        }
+        let incarnation = incarnation.ok_or_else(|| malformed("incarnation"))?;
         if incarnation.spark_session_id.is_empty()
             || incarnation.spark_session_id != session.spark_session_id
         {
@@ -302,11 +306,10 @@ impl Step<'_> {
             spark_session_id: incarnation.spark_session_id.clone(),
             spark_version: incarnation.spark_version.clone(),
         }));
-        let level = self.registry.feature_level();
         self.registry
             .update_session(&command.session_id, |session| {
                 session.set_state(SessionState::Open);
-                session.keeps_state = command.keeps_state && level >= SHARING_LEVEL;
+                session.keeps_state = command.keeps_state;
                 if let Some(client) = &mut session.client
                     && session.keeps_state
                     && client.server_side_session_id.is_empty()
@@ -316,7 +319,7 @@ impl Step<'_> {
                 }
                 session.incarnation = Some(incarnation);
             });
-        if !command.not_restored.is_empty() && level >= SHARING_LEVEL {
+        if !command.not_restored.is_empty() {
             self.lose_part_of_state(&command.session_id, &command.not_restored);
         }
         self.session_changed(&command.session_id);
@@ -392,7 +395,8 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Ends the statements that ran in the lost Spark session or were accepted for it, and frees their slots.
+    /// Ends the statements that ran in the lost Spark session or were accepted for it. The session's clean-ups
+    /// stay, because tasks can outlive their Spark session.
     pub(super) fn end_with_spark_session(&mut self, command: &ResetSession) {
         let id = &command.session_id;
         self.end_left_behind(id, &command.reason, |_| true);
@@ -428,7 +432,6 @@ impl Step<'_> {
                 );
             }
         }
-        self.drop_cleanups(id, &command.old_spark_session_id);
     }
 
     /// The session's queued and running statements, in order of acceptance.

@@ -1,11 +1,11 @@
 //! Changes the settings of the cluster.
 
 use libra_proto::events::{SettingsChanged, event};
-use libra_proto::registry::{Mode, PutSettings, RejectionCode, RightsMode, Settings, applied};
+use libra_proto::registry::{DefaultSession, Mode, PutSettings, RejectionCode, Settings, applied};
 
 use super::{Outcome, Step, malformed};
 use crate::registry::error::over_limit;
-use crate::registry::records::SHARING_LEVEL;
+use crate::registry::records::DEFAULT_SESSION_LEVEL;
 
 impl Step<'_> {
     pub(super) fn put_settings(&mut self, command: &PutSettings) -> Outcome {
@@ -33,14 +33,9 @@ impl Step<'_> {
             result_replicas: wanted.result_replicas.max(1),
             ..wanted
         };
-        if self.registry.feature_level() < SHARING_LEVEL {
-            // Older builds do not store these settings.
-            settings.streaming_queries = 0;
-            settings.key_retention_ms = 0;
-            settings.user_share = 0;
-            settings.rights = RightsMode::Unspecified.into();
-            settings.running_batches = 0;
-            settings.uploaded_bytes = 0;
+        if self.registry.feature_level() < DEFAULT_SESSION_LEVEL {
+            // Older builds do not store this setting.
+            settings.set_default_session(DefaultSession::Unspecified);
         }
         self.registry.records.settings = Some(settings);
         if let Some(chosen) = &command.chosen {

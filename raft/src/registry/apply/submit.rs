@@ -1,8 +1,8 @@
 //! Accepts new statements after a series of checks.
 
 use libra_proto::registry::{
-    CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementAccess,
-    StatementError, StatementRecord, StatementState, Submit, Submitted, applied,
+    CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
+    StatementRecord, StatementState, Submit, Submitted, applied,
 };
 use libra_proto::types::JobId;
 
@@ -12,7 +12,7 @@ use super::{Outcome, Step, malformed};
 use crate::registry::error::{over_limit, reject};
 use crate::registry::indexes::Target;
 use crate::registry::lost_state;
-use crate::registry::records::{SHARING_LEVEL, Submission, forwarded_key, is_open};
+use crate::registry::records::{Submission, forwarded_key, is_open};
 
 /// Maximum lengths of the W3C trace headers, in bytes. Longer headers are invalid and are not stored.
 const MAX_TRACEPARENT_BYTES: usize = 55;
@@ -61,12 +61,11 @@ impl Step<'_> {
         if command.operation_id.is_empty() {
             return Err(malformed("operation_id"));
         }
-        let level = self.registry.feature_level();
         let create = self.session_for(command)?;
         let redirected = self.without_removed_pool(command)?;
         let command = redirected.as_ref().unwrap_or(command);
         if command.failed.is_some() {
-            if let Some((create, owner)) = create.filter(|_| level >= SHARING_LEVEL) {
+            if let Some((create, owner)) = create {
                 self.make_session(&create, owner);
             }
             return self.accept(command, StatementState::Failed);
@@ -83,6 +82,7 @@ impl Step<'_> {
         if let Some((create, owner)) = create {
             self.make_session(&create, owner);
         }
+        self.carry_over_loss(command);
         if let Some(error) = self.loss_unknown_to_sender(command) {
             let refused = Submit {
                 failed: Some(Box::new(error)),
@@ -117,6 +117,32 @@ impl Step<'_> {
             pool: DEFAULT_POOL.to_owned(),
             ..command.clone()
         }))
+    }
+
+    /// If the user had state in the session that `default` meant before `session.default` was changed, records the loss
+    /// of this state in the statement's session.
+    fn carry_over_loss(&mut self, command: &Submit) {
+        let (earlier, user) = (command.other_default.as_str(), command.user.as_str());
+        let Some(session) = self.registry.records.sessions.get(earlier) else {
+            return;
+        };
+        if !self.registry.is_superseded(earlier) || !lost_state::concerns(session, user) {
+            return;
+        }
+        let (is_live, now) = (session.state().is_live(), self.now);
+        self.registry
+            .amend_session(earlier, |session| lost_state::forget_user(session, user));
+        self.session_changed(earlier);
+        self.registry.amend_session(&command.session_id, |session| {
+            let reason =
+                "the setting session.default was changed, so `default` is now another session";
+            lost_state::record_loss_of(session, user, reason, now);
+            // If the setting is changed back before the earlier session is closed, its state applies again. Then the
+            // user must be told again.
+            if is_live {
+                lost_state::record_statement(session, user, true);
+            }
+        });
     }
 
     /// The error for a statement that may rely on state that was lost with an earlier Spark session; `None` if there
@@ -171,6 +197,10 @@ impl Step<'_> {
     /// reopened first, returns the command for that, and the id of the node that will own the session.
     fn session_for(&self, command: &Submit) -> Result<Option<(CreateSession, u64)>, Rejection> {
         let id = command.session_id.as_str();
+        if self.registry.is_superseded(id) {
+            // The proposer did not know yet that `session.default` has changed.
+            return Err(reject(RejectionCode::ModeShared, id));
+        }
         let session = self.registry.records.sessions.get(id);
         let owner = command.only_session_of.as_str();
         if session.is_some_and(|session| session.user != owner) && !owner.is_empty() {
@@ -211,7 +241,8 @@ impl Step<'_> {
             is_open(session)
                 && (self.starts_stream(command)
                     || self.registry.has_room(&session.endpoint, &command.pool)
-                        && !self.registry.has_waiting(&session.endpoint))
+                        && !self.registry.has_waiting(&session.endpoint)
+                        && !self.registry.is_room_taken_by_waiting(&command.pool))
         })
     }
 
@@ -246,7 +277,6 @@ impl Step<'_> {
         let statement = self.new_statement(job, command, session, state);
         let now = self.now;
         self.registry.give_up_operation(&statement);
-        let keeps_notes = self.registry.feature_level() >= SHARING_LEVEL;
         self.registry.records.last_job = job.0;
         self.registry.insert_statement(statement.clone());
         self.registry.amend_session(id, |session| {
@@ -254,9 +284,7 @@ impl Step<'_> {
             session.total_statements = session.total_statements.saturating_add(1);
             session.untold_reset_ms = 0;
             session.untold_move_ms = 0;
-            if keeps_notes {
-                record_use(session, command, state);
-            }
+            record_use(session, command, state);
         });
         self.note_user(command);
         self.statement_changed(job, id);
@@ -271,13 +299,6 @@ impl Step<'_> {
             session_reset_ms,
             session_moved_ms,
         }))
-    }
-
-    /// The user's rights, to be stored for the node that sends the statement to Spark. `None` for a forwarded
-    /// operation, because the client sends such an operation itself.
-    fn access_to_keep(&self, command: &Submit) -> Option<Box<StatementAccess>> {
-        let is_kept = command.forwarded.is_none() && self.registry.feature_level() >= SHARING_LEVEL;
-        command.access.clone().filter(|_| is_kept)
     }
 
     fn new_statement(
@@ -327,8 +348,12 @@ impl Step<'_> {
                 .requester()
                 .map(|requester| requester.administrator)
                 .unwrap_or_default(),
-            only_reads: self.registry.feature_level() >= SHARING_LEVEL && command.only_reads,
-            access: self.access_to_keep(command),
+            only_reads: command.only_reads,
+            // A client sends a forwarded operation to Spark itself, so no other node needs the user's rights.
+            access: command
+                .access
+                .clone()
+                .filter(|_| command.forwarded.is_none()),
             ..StatementRecord::default()
         }
     }

@@ -6,7 +6,6 @@ use libra_proto::types::{BatchId, Change, JobId};
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
-use crate::registry::records::SHARING_LEVEL;
 
 /// How long an expired or revoked token is kept, in milliseconds: 90 days.
 const TOKEN_RETENTION_MS: u64 = 90 * 24 * 3_600_000;
@@ -53,8 +52,7 @@ impl Step<'_> {
 
     pub(super) fn revoke_token(&mut self, command: &RevokeToken) -> Outcome {
         let now = self.now;
-        let has_condition =
-            !command.while_valid.is_empty() && self.registry.feature_level() >= SHARING_LEVEL;
+        let has_condition = !command.while_valid.is_empty();
         let tokens = &mut self.registry.records.tokens;
         let is_valid = |id: &String| {
             let token = tokens.get(id).filter(|_| *id != command.id);
@@ -72,7 +70,7 @@ impl Step<'_> {
         token.revoked_at_ms = now;
         let (id, user) = (token.id.clone(), token.user.clone());
         self.changes.push(Change::Tokens);
-        if command.cancels_statements && self.registry.feature_level() >= SHARING_LEVEL {
+        if command.cancels_statements {
             self.cancel_begun_with(&id, &user);
         }
         self.emit(event::Kind::TokenRevoked(TokenRevoked { id, user }));

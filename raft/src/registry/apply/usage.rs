@@ -4,13 +4,11 @@ use libra_proto::registry::RecordUsage;
 use libra_proto::types::JobId;
 
 use super::{Outcome, Step, done};
-use crate::registry::records::SHARING_LEVEL;
 
 impl Step<'_> {
     /// Records the usage of each statement once. Statements that have not ended, or that the registry no longer has,
     /// are left out.
     pub(super) fn record_usage(&mut self, command: &RecordUsage) -> Outcome {
-        self.check_level(SHARING_LEVEL)?;
         let last = self.registry.index.with_usage.last();
         let at_ms = last.map_or(self.now, |(last_ms, _)| self.now.max(last_ms + 1));
         let mut changed = false;

@@ -6,8 +6,6 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::SHARING_LEVEL;
 
 fn conf(memory: &str) -> BTreeMap<String, String> {
     BTreeMap::from([("spark.executor.memory".to_owned(), memory.to_owned())])
@@ -202,7 +200,6 @@ fn a_launch_that_failed_fails_its_session_with_the_reason() {
 fn kept_slots_become_free_with_the_driver() {
     for end in [lost("x", "y"), Kind::EndApplication(end("x"))] {
         let mut bench = bench();
-        bench.done(raise(SHARING_LEVEL));
         bench.done(create_with("a", "x", "1g"));
         bench.ready("x");
         bench.done(open("a", 1, "spark-of-x"));

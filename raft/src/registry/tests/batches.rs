@@ -7,22 +7,16 @@ use libra_proto::types::{BatchId, ErrorClass};
 
 use super::bench::*;
 use super::moves::Move;
-use super::nodes_bench::{node, raise};
-use crate::registry::{Registry, SHARING_LEVEL};
+use super::nodes_bench::register;
+use crate::registry::Registry;
 
 const SECRET: [u8; 2] = [1, 2];
 
 fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Shared, 1);
     for id in [1, 2] {
-        bench.done(Kind::RegisterNode(RegisterNode {
-            node: Some(NodeRecord {
-                feature_level: SHARING_LEVEL,
-                ..node(id, "boot")
-            }),
-        }));
+        bench.done(register(id, "boot"));
     }
-    bench.done(raise(SHARING_LEVEL));
     bench
 }
 
@@ -524,7 +518,7 @@ fn nobody_knows_how_a_restored_batch_went_on() {
     let mut new = bench();
     new.done(Kind::RestoreBegin(RestoreBegin {
         restore_id: restore_id(),
-        feature_level: SHARING_LEVEL,
+        feature_level: old.registry.feature_level(),
     }));
     new.done(Kind::RestorePart(RestorePart {
         restore_id: restore_id(),
@@ -542,15 +536,6 @@ fn nobody_knows_how_a_restored_batch_went_on() {
     assert_eq!(state(&new, started), unknown);
     let (next, _) = accepted(&mut new, submit_file("/a.py"));
     assert!(next > 1_000_000, "the old cluster may have used {next}");
-}
-
-#[test]
-fn old_builds_get_no_batches() {
-    let mut bench = Bench::new(Mode::Shared, 1);
-    let refused = bench.code(Kind::SubmitBatch(submit_file("/a.py")));
-    assert_eq!(refused, RejectionCode::FeatureLevel);
-    let refused = bench.code(put("ann", "a.py", 1, 5));
-    assert_eq!(refused, RejectionCode::FeatureLevel);
 }
 
 /// A random command about one of a few batches.

@@ -190,6 +190,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         rights: 0,
         running_batches: 0,
         uploaded_bytes: 0,
+        default_session: 0,
     }
 }
 

@@ -5,8 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::ErrorClass;
 
 use super::bench::*;
-use super::nodes_bench::{down, raise, register};
-use crate::registry::SHARING_LEVEL;
+use super::nodes_bench::{down, register};
 
 const SERVER: &str = "application/host";
 
@@ -192,13 +191,6 @@ fn guests_of_an_application_end_with_it() {
     assert_eq!(bench.session("guest").state(), SessionState::Failed);
 }
 
-/// Like [`bench`], at the level with streaming queries.
-fn sharing_bench() -> Bench {
-    let mut bench = bench();
-    bench.done(raise(SHARING_LEVEL));
-    bench
-}
-
 fn starts_stream(session: &str, operation: &str) -> Kind {
     let mut submit = forwarded(session, operation, true);
     if let Some(forwarded) = &mut submit.forwarded {
@@ -220,7 +212,7 @@ fn has_started(job: u64) -> Kind {
 
 #[test]
 fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
-    let mut bench = sharing_bench();
+    let mut bench = bench();
     let two = Settings {
         streaming_queries: 2,
         ..settings(Mode::Shared, 1)
@@ -243,7 +235,7 @@ fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
 
 #[test]
 fn a_streaming_query_needs_no_client_but_ends_with_an_idle_session() {
-    let mut bench = sharing_bench();
+    let mut bench = bench();
     let job = bench.submitted(starts_stream("a", "1"));
     let job = job.statement.unwrap().job;
     bench.done(has_started(job));
@@ -261,7 +253,7 @@ fn a_streaming_query_needs_no_client_but_ends_with_an_idle_session() {
 
 #[test]
 fn what_spark_has_finished_gives_its_slot_to_the_next() {
-    let mut bench = sharing_bench();
+    let mut bench = bench();
     let (first, next) = (bench.forward("a", "1", true), bench.forward("b", "2", true));
     assert_eq!(bench.state(next), StatementState::Queued);
     bench.done(Kind::UpdateOperation(UpdateOperation {
@@ -276,7 +268,7 @@ fn what_spark_has_finished_gives_its_slot_to_the_next() {
 
 #[test]
 fn an_operation_that_was_lost_with_its_client_can_be_sent_again() {
-    let mut bench = sharing_bench();
+    let mut bench = bench();
     let mut job = bench.forward("a", "op", true);
     for _ in 0..2 {
         bench.done(Kind::Finish(Finish {

@@ -5,8 +5,6 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, JobId};
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::SHARING_LEVEL;
 
 #[test]
 fn closing_cancels_what_is_queued_and_asks_what_runs() {
@@ -37,7 +35,7 @@ fn closing_cancels_what_is_queued_and_asks_what_runs() {
 }
 
 #[test]
-fn the_owners_word_that_all_is_released_frees_kept_slots() {
+fn a_session_with_a_kept_slot_can_be_closed() {
     let mut bench = Bench::with_open_session(1);
     let job = bench.run("op-1").job;
     bench.done(ends_unknown(job));
@@ -47,15 +45,13 @@ fn the_owners_word_that_all_is_released_frees_kept_slots() {
         "nobody closed it"
     );
     bench.done(close("a"));
-    bench.done(closed("a", 1));
-    assert_eq!(bench.registry.totals().cleanups, 0);
+    assert!(bench.changed(closed("a", 1)));
 }
 
 /// Tasks can outlive their Spark session. Then another user waits for the slot.
 #[test]
 fn a_slot_stays_taken_until_its_tasks_are_gone_whatever_happens_to_the_session() {
     let mut bench = Bench::with_open_session(1);
-    bench.done(raise(SHARING_LEVEL));
     let job = bench.run("op-1").job;
     bench.done(ends_unknown(job));
     assert!(bench.registry.keeps_slot(JobId(job)));

@@ -5,8 +5,7 @@ use libra_proto::registry::*;
 
 use super::bench::*;
 use super::events::event_texts;
-use super::nodes_bench::raise;
-use crate::registry::{Registry, SHARING_LEVEL};
+use crate::registry::Registry;
 
 fn change(change: GrantChange, to: &str) -> Kind {
     Kind::ChangeGrants(ChangeGrants {
@@ -32,10 +31,6 @@ fn grants(registry: &Registry) -> Vec<(String, bool)> {
 #[test]
 fn rights_are_granted_revoked_and_reported_once() {
     let mut bench = Bench::with_open_session(1);
-    let refused = bench.code(change(GrantChange::Grant, "bob"));
-    assert_eq!(refused, RejectionCode::FeatureLevel);
-    bench.done(raise(SHARING_LEVEL));
-
     assert!(bench.changed(change(GrantChange::Report, "bob")));
     assert_eq!(event_texts(&bench), [""; 0], "nobody has changed anything");
     assert!(!bench.changed(change(GrantChange::Report, "bob")));
@@ -62,7 +57,6 @@ fn rights_are_granted_revoked_and_reported_once() {
 #[test]
 fn groups_are_those_of_the_last_statement() {
     let mut bench = Bench::with_open_session(1);
-    bench.done(raise(SHARING_LEVEL));
     let mut operation = 0;
     let mut submit = |groups: &[&str], is_reader, credential| {
         operation += 1;

@@ -196,7 +196,7 @@ proptest! {
     }
 }
 
-/// The log of a new cluster of 28e2b26 begins at level 1: its nodes register, then the level is raised to 9.
+/// The log of a new cluster of 48bcabc begins at level 9: its nodes register, then the level is raised to 10.
 #[test]
 fn the_log_of_the_version_before_is_applied() {
     let mut bench = Bench::default();

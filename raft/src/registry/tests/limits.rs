@@ -4,13 +4,10 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::SHARING_LEVEL;
 
 /// One slot, and half of each limit for one user.
 fn bench(mode: Mode) -> Bench {
     let mut bench = Bench::new(mode, 1);
-    bench.done(raise(SHARING_LEVEL));
     let halves = Settings {
         max_sessions: 4,
         client_sessions: 4,
@@ -118,26 +115,4 @@ fn one_user_leaves_room_in_the_queue() {
     let refusal = bench.refusal(statement_of("bob", "6", 10));
     assert_eq!(refusal, (RejectionCode::QueuedBytes, 1_000, 500));
     bench.done(statement_of("cleo", "7", 300));
-}
-
-#[test]
-fn an_upgraded_cluster_has_no_shares_before_all_nodes_know_them() {
-    let mut bench = Bench::new(Mode::Isolated, 1);
-    let halves = Settings {
-        user_share: 500,
-        ..settings(Mode::Isolated, 1)
-    };
-    bench.done(put_settings(halves, 1));
-    for id in ["a", "b", "c"] {
-        bench.done(create(id, &format!("spark-{id}")));
-    }
-    let by_administrator = Command {
-        may_use_reserve: true,
-        ..bench.command(create("d", "spark-d"))
-    };
-    let refused = bench.apply_command(&by_administrator);
-    assert!(
-        matches!(refused, applied::Result::Rejected(_)),
-        "{refused:?}"
-    );
 }

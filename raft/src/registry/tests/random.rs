@@ -13,7 +13,7 @@ use super::bench::Bench;
 use super::moves::{Move, moves};
 use super::nodes_bench::raise;
 use crate::registry::Registry;
-use crate::registry::records::{OLDEST_LEVEL, Records, SHARING_LEVEL};
+use crate::registry::records::{FEATURE_LEVEL, OLDEST_LEVEL, Records};
 
 /// Taken slots by endpoint, and by endpoint and pool, counted from the records.
 type Taken = (BTreeMap<String, u32>, BTreeMap<(String, String), u32>);
@@ -336,7 +336,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_sequence_keeps_the_invariants(steps in moves(250), level in select(vec![OLDEST_LEVEL, SHARING_LEVEL])) {
+    fn any_sequence_keeps_the_invariants(steps in moves(250), level in select(vec![OLDEST_LEVEL, FEATURE_LEVEL])) {
         let mut run = Run::new();
         run.bench.done(raise(level));
         for (n, step) in steps.iter().enumerate() {

@@ -9,8 +9,6 @@ use libra_proto::registry::{
 use libra_proto::types::{EntryState, JobId};
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::records::SHARING_LEVEL;
 
 const OTHER: &str = "sc://other:15002";
 
@@ -42,7 +40,6 @@ fn note(change: SessionStateChange) -> Kind {
 /// Two slots and two endpoints. The state of the session `a` is kept.
 fn bench() -> Bench {
     let mut bench = Bench::new(libra_proto::registry::Mode::Isolated, 2);
-    bench.done(raise(SHARING_LEVEL));
     for name in [ENDPOINT, OTHER] {
         let endpoint = EndpointRecord {
             name: name.to_owned(),

@@ -5,9 +5,8 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, NodeId};
 
 use super::bench::*;
-use super::nodes_bench::raise;
 use crate::registry::indexes::Target;
-use crate::registry::{SHARING_LEVEL, session_key};
+use crate::registry::session_key;
 
 #[test]
 fn shared_mode_has_the_one_session() {
@@ -201,7 +200,6 @@ fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
 #[test]
 fn the_web_ui_of_a_spark_that_was_starting_is_learnt_later() {
     let mut bench = Bench::new(Mode::Isolated, 2);
-    bench.done(raise(SHARING_LEVEL));
     bench.done(create("a", "spark-a"));
     let opened = |incarnation| {
         Kind::OpenSession(OpenSession {
@@ -264,6 +262,7 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
         bench.registry.totals(),
         crate::registry::Totals {
             ended: 3,
+            cleanups: 1,
             ..Default::default()
         }
     );
@@ -289,6 +288,7 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
         "it relied on no Spark session yet"
     );
     bench.done(open("a", 1, "spark-c"));
+    bench.done(cleanup_done(unknown, 1));
     assert_eq!(bench.jobs(start(&[4, 5])), [4, 5]);
     assert_eq!(bench.statement(4).spark_session_id, "spark-c");
 }
@@ -311,7 +311,6 @@ fn a_reset_ends_what_never_reached_the_lost_spark_session_with_the_session() {
 #[test]
 fn a_statement_that_never_reached_spark_is_not_unknown_when_its_session_fails() {
     let mut bench = Bench::with_open_session(2);
-    bench.done(raise(SHARING_LEVEL));
     let never_sent = bench.run("op-1").job;
     let sent = bench.run("op-2").job;
     bench.done(Kind::FailSession(FailSession {

@@ -5,20 +5,16 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::{Registry, SHARING_LEVEL};
+use crate::registry::Registry;
 
-/// ISOLATED mode with the open session `a`, at the level of these features.
+/// ISOLATED mode with the open session `a`.
 fn isolated() -> Bench {
-    let mut bench = Bench::with_open_session(4);
-    bench.done(raise(SHARING_LEVEL));
-    bench
+    Bench::with_open_session(4)
 }
 
-/// SHARED mode with the open shared session, at the level of these features.
+/// SHARED mode with the open shared session.
 fn shared() -> Bench {
     let mut bench = Bench::new(Mode::Shared, 4);
-    bench.done(raise(SHARING_LEVEL));
     bench.done(create("default", "spark"));
     bench.done(open("default", 1, "spark"));
     bench
@@ -161,17 +157,6 @@ fn a_drain_leaves_a_session_with_state_where_it_is() {
     assert_eq!(bench.code(relocate()), RejectionCode::NotIdle);
 }
 
-#[test]
-fn sessions_of_an_upgraded_cluster_may_have_state() {
-    let mut bench = Bench::with_open_session(4);
-    bench.done(uses("alice", "a", "1"));
-    bench.done(ends(1, StatementState::Succeeded));
-    assert!(!bench.session("a").has_state, "older builds do not keep it");
-    bench.done(raise(SHARING_LEVEL));
-    bench.done(reset("a", 1, "spark-a", "next"));
-    assert_eq!(bench.outcome(of("alice", "a", "2")), refused());
-}
-
 fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
     Kind::CreateSession(CreateSession {
         reopen: true,
@@ -190,19 +175,13 @@ fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
 }
 
 fn registers(boot: &str) -> Kind {
-    Kind::RegisterNode(RegisterNode {
-        node: Some(NodeRecord {
-            feature_level: SHARING_LEVEL,
-            ..super::nodes_bench::node(1, boot)
-        }),
-    })
+    super::nodes_bench::register(1, boot)
 }
 
 #[test]
 fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
     let mut bench = Bench::new(Mode::Shared, 4);
     bench.done(registers("one"));
-    bench.done(raise(SHARING_LEVEL));
     for session in ["with", "without"] {
         bench.done(flight(session, (1, "one"), true));
     }
@@ -232,7 +211,6 @@ fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
 #[test]
 fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
     let mut bench = Bench::new(Mode::Shared, 4);
-    bench.done(raise(SHARING_LEVEL));
     bench.done(Kind::CreateSession(CreateSession {
         client: Some(Box::new(ClientSession {
             pool: "narrow".to_owned(),

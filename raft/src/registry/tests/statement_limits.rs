@@ -5,8 +5,6 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::SHARING_LEVEL;
 
 use StatementState::{Cancelled, Failed, Running};
 
@@ -32,11 +30,9 @@ fn reads(job: u64, bytes: u64) -> Kind {
     })
 }
 
-/// ISOLATED mode with one slot and the open session `a`, at the level of these limits.
+/// ISOLATED mode with one slot and the open session `a`.
 fn bench() -> Bench {
-    let mut bench = Bench::with_open_session(1);
-    bench.done(raise(SHARING_LEVEL));
-    bench
+    Bench::with_open_session(1)
 }
 
 impl Bench {
@@ -114,17 +110,4 @@ fn streaming_queries_have_no_such_limits() {
     assert_eq!(bench.registry.overdue(bench.now, 10), []);
     assert_eq!(bench.jobs(time_out(&[1])), [0; 0]);
     assert_eq!(bench.jobs(reads(1, 2)), [0; 0]);
-}
-
-/// Builds of the level before do not know these fields.
-#[test]
-fn limits_and_members_are_not_kept_before_all_nodes_know_them() {
-    let mut bench = Bench::with_open_session(1);
-    bench.done(limited(60, 1_000));
-    assert_eq!(bench.registry.pool("default"), Some(&pool("default", 0)));
-    bench.done(raise(SHARING_LEVEL));
-    bench.done(limited(60, 1_000));
-    let kept = bench.registry.pool("default").unwrap();
-    assert_eq!((kept.max_run_seconds, kept.max_read_bytes), (60, 1_000));
-    assert_eq!(kept.open_to.as_ref().unwrap().users, ["ann"]);
 }

@@ -6,7 +6,6 @@ use libra_proto::registry::*;
 
 use super::bench::*;
 use super::events::event_texts;
-use crate::registry::SHARING_LEVEL;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -66,8 +65,6 @@ fn two_administrators_cannot_revoke_each_others_tokens() {
         bench.done(put(token(id, "admin", expires_at_ms), false));
     }
     bench.now += DAY_MS;
-    let level = SHARING_LEVEL;
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     assert!(bench.changed(revoke_while("a", &["b", "old"])));
     for others in [&["a", "old"][..], &["b"], &["never"]] {
         let refused = bench.code(revoke_while("b", others));
@@ -79,13 +76,6 @@ fn two_administrators_cannot_revoke_each_others_tokens() {
         !bench.changed(revoke_while("b", &["a"])),
         "it has ended before"
     );
-}
-
-#[test]
-fn before_their_level_conditions_do_not_count() {
-    let mut bench = bench();
-    bench.done(put(token("a", "admin", 0), false));
-    assert!(bench.changed(revoke_while("a", &["b"])));
 }
 
 #[test]
@@ -170,16 +160,9 @@ fn with_credential(operation: &str, credential: u64) -> Kind {
     })
 }
 
-fn sharing() -> Bench {
-    let mut bench = Bench::with_open_session(1);
-    let level = SHARING_LEVEL;
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
-    bench
-}
-
 #[test]
 fn the_statements_of_a_revoked_token_are_cancelled_and_of_a_user_without_tokens_all() {
-    let mut bench = sharing();
+    let mut bench = Bench::with_open_session(1);
     let own = |id: &str, hash: u64, expires_at_ms| TokenRecord {
         hash: hash.to_be_bytes().to_vec(),
         ..token(id, "", expires_at_ms)
@@ -211,7 +194,7 @@ fn the_statements_of_a_revoked_token_are_cancelled_and_of_a_user_without_tokens_
 
 #[test]
 fn whoever_logs_out_cancels_nothing() {
-    let mut bench = sharing();
+    let mut bench = Bench::with_open_session(1);
     bench.done(put(token("t1", "", 0), false));
     bench.done(with_credential("op-1", 1));
     bench.done(Kind::RevokeToken(RevokeToken {
@@ -224,7 +207,7 @@ fn whoever_logs_out_cancels_nothing() {
 
 #[test]
 fn records_say_which_administrator_acted_for_whom() {
-    let mut bench = sharing();
+    let mut bench = Bench::with_open_session(1);
     for kind in [submit("a", "op-1"), cancel(1), close("a")] {
         let command = for_ann(&bench, kind);
         bench.apply_command(&command);

@@ -5,8 +5,6 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::SHARING_LEVEL;
 
 fn record(jobs: &[u64], core_ms: u64) -> Kind {
     let usage = Usage {
@@ -30,8 +28,6 @@ fn usage_is_recorded_once_and_only_after_the_end() {
     bench.run("op-1");
     bench.run("op-2");
     bench.done(ends(1, StatementState::Cancelled));
-    assert_eq!(bench.code(record(&[1], 5)), RejectionCode::FeatureLevel);
-    bench.done(raise(SHARING_LEVEL));
     assert!(bench.changed(record(&[1, 2, 9], 5)));
     let core_ms = |bench: &Bench, job| bench.statement(job).usage.map(|usage| usage.core_ms);
     assert_eq!((core_ms(&bench, 1), core_ms(&bench, 2)), (Some(5), None));

@@ -178,6 +178,10 @@ impl RegistryPort for MemoryRegistry {
         self.view(|registry| registry.endpoints_in_use().map(str::to_owned).collect())
     }
 
+    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
+        self.view(Registry::endpoints_waiting_for_pools)
+    }
+
     fn demand(&self, endpoint: &str) -> EndpointDemand {
         self.view(|registry| registry.demand(endpoint))
     }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_raft::Dial;
+use libra_service::exit_on_panic;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -83,7 +84,10 @@ impl Tls {
         }
         first.warn();
         let (sender, current) = watch::channel(Arc::new(first));
-        tokio::spawn(reload(sender, config.clone()));
+        tokio::spawn(exit_on_panic(
+            "certificates",
+            reload(sender, config.clone()),
+        ));
         Ok(Some(Self {
             current,
             is_optional: config.tls.optional,

@@ -569,15 +569,19 @@ function startEditor(form) {
   const PATIENCE_MS = 150;
   const kept = new Map();
   /** The names of all tables, or of the columns of one, kept for some minutes or until a statement has ended. */
-  const names = (table) => listed(table === undefined ? {} : { table });
+  const names = (table) => listed(table === undefined ? {} : { table }).catch(() => []);
+  /** Throws an error for the user if the names are not known. */
   function listed(what) {
     const session = form.elements.namedItem('session').value || form.dataset.session;
     const url = `/sql/names?${new URLSearchParams({ session, ...what })}`;
     if (!(kept.get(url)?.until > Date.now())) {
-      const found = request(url, { headers: { Accept: 'application/json' } })
-        .then((response) => (response.ok ? response.json() : [])).catch(() => []);
+      const found = request(url, { headers: { Accept: 'application/json' } }).then(async (response) => {
+        if (response.ok) return response.json();
+        const { detail } = await response.json().catch(() => ({}));
+        throw new Error(detail ?? `The coordinator has answered with status ${response.status}`);
+      }, () => { throw new Error('The coordinator did not answer'); });
       kept.set(url, { until: Date.now() + KEPT_MS, found });
-      found.then(({ length }) => length || kept.delete(url));
+      found.then(({ length }) => length || kept.delete(url), () => kept.delete(url));
     }
     return kept.get(url).found;
   }
@@ -667,10 +671,18 @@ function startEditor(form) {
 
   const TABLE_DEPTH = 3;
   async function list(place, path) {
-    const found = await listed({ in: JSON.stringify(path) });
     const items = document.createElement('ul');
-    items.append(...found.map((name) => item([...path, name])));
-    if (!found.length) items.textContent = 'none';
+    try {
+      const found = await listed({ in: JSON.stringify(path) });
+      items.append(...found.map((name) => item([...path, name])));
+      if (!found.length) items.textContent = 'none';
+    } catch ({ message }) {
+      const [entry, again] = ['li', 'button'].map((tag) => document.createElement(tag));
+      Object.assign(again, { type: 'button', textContent: 'Try again' });
+      again.addEventListener('click', () => list(place, path));
+      entry.append(`${message} `, again);
+      items.append(entry);
+    }
     find('ul', place)?.remove();
     place.append(items);
   }

@@ -43,7 +43,13 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let session = session.or_else(of_record);
     let own = own_session(caller.user()).to_string();
     let pools = service.pools(caller).await?;
-    let pool = record.map_or("default", |record| record.pool.as_str());
+    let pools = pools.iter().map(|pool| pool.record.name.as_str());
+    let pools: Vec<&str> = pools
+        .filter(|pool| service.may_use_pool(caller, pool))
+        .collect();
+    let pool = record.map(|record| record.pool.clone());
+    let pool = pool.filter(|pool| pools.contains(&pool.as_str()));
+    let pool = pool.unwrap_or_else(|| service.default_pool(caller));
     let content = html! {
         h1 { "SQL editor" }
         @if visit.role() == Role::Viewer {
@@ -58,8 +64,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
                         label {
                             "Pool"
                             select name="pool" {
-                                @for name in pools.iter().map(|pool| pool.record.name.as_str()) {
-                                    option selected[name == pool] { (name) }
+                                @for name in &pools {
+                                    option selected[*name == pool] { (name) }
                                 }
                             }
                         }
@@ -123,12 +129,23 @@ async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, Servi
         )
     };
     if is_shared {
+        let (default, meaning) = if service.has_default_per_user() {
+            (
+                "default, as in my REST calls",
+                "Both are yours alone. Each keeps its own USE, SET and temporary views.",
+            )
+        } else {
+            (
+                "default, shared by all",
+                "Your own keeps your USE, SET and temporary views. All users share the other one.",
+            )
+        };
         return Ok(html! {
             label {
                 "Session"
-                select name="session" title="Your own keeps your USE, SET and temporary views. All users share the other one." {
+                select name="session" title=(meaning) {
                     option value="" { "my own" }
-                    option value="default" { "default, shared by all" }
+                    option value="default" { (default) }
                 }
             }
         });

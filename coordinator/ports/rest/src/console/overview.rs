@@ -4,7 +4,7 @@ use axum::response::Response;
 use libra_api::Node;
 use libra_proto::admin::{NodeRole, NodeState, Totals};
 use libra_proto::registry::StatementState;
-use libra_service::{ServiceError, StatementFilter, StatementSnapshot};
+use libra_service::{Overview, ServiceError, StatementFilter, StatementSnapshot};
 use maud::{Markup, html};
 
 use super::page::Visit;
@@ -18,19 +18,21 @@ const MAX_STATEMENTS: usize = 10;
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
     let service = visit.api.service();
-    let status = service.cluster();
-    let totals = status.totals.unwrap_or_default();
-    let cluster = cluster(status);
-    let pools = service.pools(&visit.caller).await?;
-    let running = newest(&visit, StatementState::Running).await?;
-    let queued = newest(&visit, StatementState::Queued).await?;
-    let failed = newest(&visit, StatementState::Failed).await?;
+    let cluster = cluster(service.cluster());
+    let Overview {
+        totals,
+        pools,
+        running,
+        queued,
+    } = service.overview(&visit.caller, MAX_STATEMENTS).await?;
+    let failed = newest_failures(&visit).await?;
+    let with_slot: u64 = pools.iter().map(|pool| pool.load.running).sum();
     // Users see only their own statements, but may wait for those of other users. So they also get a summary of all
     // running statements.
     let others = pools::running_summary(&pools);
     let content = html! {
         h1 { "Overview" }
-        (numbers(&totals, &cluster.nodes))
+        (numbers(&totals, with_slot, &cluster.nodes))
         div.columns {
             section {
                 h2 { a href="/pools" { "Pools" } }
@@ -53,12 +55,9 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     Ok(visit.page("Overview", "/", &content))
 }
 
-async fn newest(
-    visit: &Visit,
-    state: StatementState,
-) -> Result<Vec<StatementSnapshot>, ServiceError> {
+async fn newest_failures(visit: &Visit) -> Result<Vec<StatementSnapshot>, ServiceError> {
     let filter = StatementFilter {
-        states: vec![state],
+        states: vec![StatementState::Failed],
         ..StatementFilter::default()
     };
     let service = visit.api.service();
@@ -68,16 +67,29 @@ async fn newest(
     Ok(page.statements)
 }
 
-fn numbers(totals: &Totals, nodes: &[Node]) -> Markup {
+/// The tiles. `with_slot` is the number of running statements that hold a slot, as the pools count them.
+fn numbers(totals: &Totals, with_slot: u64, nodes: &[Node]) -> Markup {
+    let without_slot = totals.running.saturating_sub(with_slot);
+    let (sessions, limit) = totals.limited_sessions();
     let up = nodes
         .iter()
         .filter(|node| node.state == NodeState::Up)
         .count();
     html! {
         dl.numbers {
-            div { dt { "Running" } dd { (totals.running) } }
+            div { dt { "Running" } dd {
+                (with_slot)
+                @if without_slot > 0 {
+                    span.muted title="Streaming queries, results that wait for their client, queries that wait to run again" {
+                        " and " (without_slot) " without a slot"
+                    }
+                }
+            } }
             div { dt { "Waiting" } dd { (totals.queued) } }
-            div { dt { "Sessions" } dd { (totals.live_sessions) span.muted { " of " (totals.max_sessions) } } }
+            div title={ "The limit is the setting " (totals.session_setting()) } {
+                dt { @if totals.shared { "Sessions of clients" } @else { "Sessions" } }
+                dd { (sessions) span.muted { " of " (limit) } }
+            }
             div { dt { "Nodes up" } dd { (up) span.muted { " of " (nodes.len()) } } }
         }
     }

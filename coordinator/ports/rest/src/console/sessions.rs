@@ -77,7 +77,10 @@ fn label(state: SessionState) -> &'static str {
 pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
     let service = visit.api.service();
-    let session = view(&visit.caller, &service.session(&visit.caller, &id).await?);
+    let session = view(
+        &visit.caller,
+        &service.session_or_new_default(&visit.caller, &id).await?,
+    );
     let filter = StatementFilter {
         session: Some(id),
         ..StatementFilter::default()

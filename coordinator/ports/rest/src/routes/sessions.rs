@@ -106,6 +106,8 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 }
 
 /// Shows a session.
+///
+/// In SHARED mode, `default` always exists. If `session.default` is `per-user`, it is the caller's own session.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}", operation_id = "getSession", tag = "sessions",
     params(
         ("sessionId" = String, Path, description = "The session's id", example = "default"),
@@ -125,7 +127,7 @@ pub(crate) async fn get(
     let stale = query.flag("stale");
     query.finish()?;
     let caller = head.caller(&api).with_stale_reads(stale);
-    let session = api.service().session(&caller, &id).await?;
+    let session = api.service().session_or_new_default(&caller, &id).await?;
     let view = Json(view(&caller, &session));
     Ok(mark_if_stale(&api, stale, view.into_response()))
 }

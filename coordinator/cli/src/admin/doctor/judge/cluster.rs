@@ -227,14 +227,10 @@ fn versions(facts: &Facts, findings: &mut Findings) {
 }
 
 fn limits(totals: Totals, findings: &mut Findings) {
-    let (live, most) = (totals.live_sessions, totals.max_sessions);
-    // In SHARED mode, older versions always report that 1 of 1 sessions is in use. That needs no warning.
+    let (live, most) = totals.limited_sessions();
+    // A limit of one session is reached whenever somebody works. That needs no warning.
     if most > 1 && live.saturating_mul(100) >= most.saturating_mul(LIMIT_WARN_PERCENT) {
-        let setting = if totals.shared {
-            "limits.client-sessions"
-        } else {
-            "session.max-sessions"
-        };
+        let setting = totals.session_setting();
         let (severity, what) = if live >= most {
             (Severity::Problem, "new sessions are refused with 429")
         } else {

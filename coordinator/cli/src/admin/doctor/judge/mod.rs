@@ -5,6 +5,7 @@
 //! **Invariant:** each finding describes the problem, the affected node, and what to do next.
 
 mod cluster;
+mod default_session;
 mod nodes;
 mod settings;
 mod spark;
@@ -42,7 +43,7 @@ pub(in crate::admin) enum Check {
     Spark,
     /// The pool plugin is loaded in Spark.
     Plugin,
-    /// The nodes' configuration files match the cluster's settings.
+    /// The nodes' configuration files match the cluster's settings, and the settings fit together.
     Settings,
     /// No limit is nearly reached.
     Limits,
@@ -106,6 +107,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
     }
     spark::judge(facts, &mut findings);
     settings::judge(facts, &mut findings);
+    default_session::judge(facts, &mut findings);
     let Findings(mut findings) = findings;
     findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));
     findings

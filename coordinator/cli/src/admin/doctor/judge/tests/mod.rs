@@ -242,3 +242,44 @@ fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(found[0].next.contains(command), "{}", found[0].next);
 }
+
+#[test]
+fn a_shared_default_is_named_once_after_an_upgrade_and_is_a_problem_with_rights() {
+    let upgraded: Expected = &[(
+        Check::Settings,
+        Severity::Note,
+        None,
+        "as before the upgrade",
+    )];
+    let problem: Expected = &[(Check::Settings, Severity::Problem, None, "rights are on")];
+    for (mode, default, rights, is_chosen, expected) in [
+        ("SHARED", "shared", "off", false, upgraded),
+        ("SHARED", "shared", "on", false, problem),
+        ("SHARED", "shared", "on", true, problem),
+        ("SHARED", "shared", "off", true, &[]),
+        ("SHARED", "per-user", "on", true, &[]),
+        ("ISOLATED", "shared", "on", true, &[]),
+    ] {
+        let mut facts = healthy(3);
+        for node in &mut facts.nodes {
+            let Reply::Direct { diagnosis, .. } = &mut node.reply else {
+                continue;
+            };
+            let settings = [
+                ("session.mode", mode),
+                ("session.default", default),
+                ("rights", rights),
+            ];
+            diagnosis.settings = settings
+                .map(|(name, value)| SettingDiagnosis {
+                    key: format!("libra.{name}"),
+                    in_force: value.to_owned(),
+                    ..SettingDiagnosis::default()
+                })
+                .into();
+            let unchosen = (!is_chosen).then(|| "libra.session.default".to_owned());
+            diagnosis.unchosen_settings.extend(unchosen);
+        }
+        assert_found(&format!("{mode} {default} {rights}"), &facts, expected);
+    }
+}

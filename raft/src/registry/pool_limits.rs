@@ -1,0 +1,193 @@
+//! A pool's `maxRunning`, which holds on all endpoints together.
+//!
+//! **Invariant:** `apply` only checks the limit ([`Registry::room_in_pool`]). If statements wait on several endpoints,
+//! [`Registry::room_to_grant`] divides the room among the endpoints. All arbiters get the same division, so they do not
+//! race for the room, and no endpoint starves.
+
+use std::collections::BTreeMap;
+
+use libra_proto::registry::{CleanupRecord, PoolRecord, SchedulingMode};
+use libra_proto::types::JobId;
+
+use super::indexes::PoolUsage;
+use super::records::{POOL_LIMIT_LEVEL, is_open};
+use super::state::Registry;
+
+/// Number of ended statements that are considered to find out who was served last.
+pub(super) const RECENT_ENDS: usize = 1_000;
+
+/// An endpoint on which statements of a pool wait.
+struct Claim<'a> {
+    endpoint: &'a str,
+    /// Number of slots that the pool holds there.
+    taken: u32,
+    /// The statements that could use room in the pool, oldest first.
+    jobs: Vec<JobId>,
+    /// How many of `jobs` have got room.
+    given: u32,
+}
+
+impl Registry {
+    /// Whether the pool has a limit that holds in the whole cluster.
+    pub(super) fn has_cluster_limit(&self, pool: &PoolRecord) -> bool {
+        pool.max_running != 0 && self.feature_level() >= POOL_LIMIT_LEVEL
+    }
+
+    /// How many more statements the pool may run on the endpoint. The endpoint's free slots do not matter.
+    pub(super) fn room_in_pool(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
+        if pool.paused {
+            return 0;
+        }
+        if pool.max_running == 0 {
+            return u32::MAX;
+        }
+        if self.has_cluster_limit(pool) {
+            return self.room_in_cluster(pool, Some(endpoint));
+        }
+        let found = self.index.endpoints.get(endpoint);
+        let usage = found.and_then(|found| found.pools.get(&pool.name));
+        pool.max_running
+            .saturating_sub(usage.map_or(0, |usage| usage.taken))
+    }
+
+    /// The pool's kept slots that count towards its limit on the endpoint.
+    pub fn kept_slots_of_pool<'a>(
+        &'a self,
+        endpoint: &'a str,
+        pool: &'a str,
+    ) -> impl Iterator<Item = &'a CleanupRecord> {
+        let kept = self.records.cleanups.values();
+        kept.filter(move |it| {
+            it.pool == pool && (it.endpoint == endpoint || self.counts_everywhere(it))
+        })
+    }
+
+    /// Whether a kept slot also counts on other endpoints. That ends when its session has left the Spark server. The
+    /// server may be dead then, and would never confirm that the slot is free.
+    fn counts_everywhere(&self, kept: &CleanupRecord) -> bool {
+        let session = self.records.sessions.get(&kept.session_id);
+        self.feature_level() >= POOL_LIMIT_LEVEL
+            && session.is_some_and(|session| is_open(session) && session.endpoint == kept.endpoint)
+    }
+
+    /// The pool's limit without the slots that it holds. Kept slots that count only on their own endpoint are subtracted
+    /// only for `endpoint`.
+    fn room_in_cluster(&self, pool: &PoolRecord, endpoint: Option<&str>) -> u32 {
+        let kept = self.kept_slots_of_pool(endpoint.unwrap_or_default(), &pool.name);
+        let taken = self.pool_load(&pool.name).running + kept.count() as u64;
+        pool.max_running
+            .saturating_sub(u32::try_from(taken).unwrap_or(u32::MAX))
+    }
+
+    /// The endpoints on which statements of the pool could start if they got a slot.
+    fn waiting_in_pool<'a>(
+        &'a self,
+        pool: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a PoolUsage)> {
+        let endpoints = self.index.endpoints.iter();
+        let usages = endpoints
+            .filter_map(move |(name, found)| Some((name.as_str(), found.pools.get(pool)?)));
+        usages.filter(|(_, usage)| !usage.eligible.is_empty())
+    }
+
+    /// The room in the pool that no waiting statement needs, on any endpoint. `None` if there is no limit in the cluster.
+    pub(super) fn unclaimed_room(&self, pool: &str) -> Option<u32> {
+        let limited = self
+            .pool(pool)
+            .filter(|pool| self.has_cluster_limit(pool))?;
+        let room = self.room_in_cluster(limited, None);
+        let claimed: usize = self
+            .claims(limited)
+            .iter()
+            .map(|claim| claim.jobs.len())
+            .sum();
+        Some(room.saturating_sub(u32::try_from(claimed).unwrap_or(u32::MAX)))
+    }
+
+    /// Whether waiting statements need all room in the pool. A new statement must not overtake them.
+    pub(super) fn is_room_taken_by_waiting(&self, pool: &str) -> bool {
+        self.unclaimed_room(pool) == Some(0)
+    }
+
+    /// The endpoints on which statements wait in a pool that is below its limit. A change on any other endpoint can give
+    /// them room.
+    pub fn endpoints_waiting_for_pools(&self) -> Vec<String> {
+        let pools = self
+            .pools()
+            .filter(|pool| !pool.paused && self.has_cluster_limit(pool));
+        let with_room = pools.filter(|pool| self.room_in_cluster(pool, None) > 0);
+        let waiting = with_room.flat_map(|pool| self.waiting_in_pool(&pool.name));
+        waiting.map(|(endpoint, _)| endpoint.to_owned()).collect()
+    }
+
+    /// How many statements of the pool the endpoint's arbiter may start now.
+    ///
+    /// In a FIFO pool, the oldest statements get the room. In a FAIR pool, the endpoints take turns: first comes the one
+    /// that runs the fewest statements of the pool, then the one that was served least recently.
+    pub(super) fn room_to_grant(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
+        let own_room = self.room_in_pool(endpoint, pool);
+        if own_room == 0 || !self.has_cluster_limit(pool) {
+            return own_room;
+        }
+        let room = self.room_in_cluster(pool, None);
+        let mut claims = self.claims(pool);
+        let claimed: usize = claims.iter().map(|claim| claim.jobs.len()).sum();
+        if claimed <= room as usize || claims.iter().all(|claim| claim.endpoint == endpoint) {
+            return own_room;
+        }
+        let is_fair = pool.scheduling_mode() != SchedulingMode::Fifo;
+        let served = self.last_served(&pool.name);
+        let rank = |claim: &Claim<'_>| {
+            let turn = (
+                claim.taken + claim.given,
+                served.get(claim.endpoint).copied(),
+            );
+            (
+                is_fair.then_some(turn),
+                claim.jobs.get(claim.given as usize).copied(),
+            )
+        };
+        for _ in 0..room {
+            let open = claims
+                .iter_mut()
+                .filter(|claim| (claim.given as usize) < claim.jobs.len());
+            if let Some(first) = open.min_by_key(|claim| rank(claim)) {
+                first.given += 1;
+            }
+        }
+        let own = claims.iter().find(|claim| claim.endpoint == endpoint);
+        own.map_or(0, |claim| claim.given)
+    }
+
+    /// What each endpoint could start. An endpoint without a free slot claims one statement if the pool runs nothing
+    /// there. Otherwise the other endpoints could always take the room before one of its slots is free.
+    fn claims<'a>(&'a self, pool: &'a PoolRecord) -> Vec<Claim<'a>> {
+        let claim = |(endpoint, usage): (&'a str, &'a PoolUsage)| {
+            let free = self
+                .slots_of(endpoint)
+                .saturating_sub(self.slots_taken(endpoint));
+            let most = free.max(u32::from(usage.taken == 0));
+            let most = most.min(self.room_in_pool(endpoint, pool));
+            Claim {
+                endpoint,
+                taken: usage.taken,
+                jobs: usage.eligible.iter().copied().take(most as usize).collect(),
+                given: 0,
+            }
+        };
+        self.waiting_in_pool(&pool.name).map(claim).collect()
+    }
+
+    /// For each endpoint, the end time and id of the last statement that ran there in the pool. Only recent statements
+    /// are considered.
+    fn last_served(&self, pool: &str) -> BTreeMap<&str, (u64, JobId)> {
+        let mut served = BTreeMap::new();
+        for end in self.index.ended.iter().rev().take(RECENT_ENDS) {
+            let statement = self.statement(end.1);
+            if let Some(ran) = statement.filter(|it| it.pool == pool && it.started_at_ms != 0) {
+                served.entry(ran.endpoint.as_str()).or_insert(*end);
+            }
+        }
+        served
+    }
+}

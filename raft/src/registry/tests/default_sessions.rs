@@ -1,0 +1,167 @@
+//! The setting `session.default`.
+
+use libra_proto::registry::DefaultSession::{PerUser, Shared};
+use libra_proto::registry::StatementState::{Running, Succeeded};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+
+use super::bench::*;
+use super::nodes_bench::raise;
+use crate::registry::DEFAULT_SESSION_LEVEL;
+
+const RESET: &str = "LIBRA_SESSION_RESET";
+
+fn bench(value: DefaultSession) -> Bench {
+    let mut bench = Bench::new(Mode::Shared, 8);
+    bench.done(raise(DEFAULT_SESSION_LEVEL));
+    bench.set_default_session(value);
+    bench
+}
+
+/// A statement to `default`, as the service sends it if it knows this value of the setting.
+fn to_default(value: DefaultSession, user: &str, code: &str, number: u64) -> Kind {
+    let ids = [format!("default@{user}"), "default".to_owned()];
+    let [own, shared] = ids.each_ref().map(String::as_str);
+    let (id, other) = if value == PerUser {
+        (own, shared)
+    } else {
+        (shared, own)
+    };
+    let create = CreateSession {
+        user: user.to_owned(),
+        ..create_session(id, &format!("spark-{number}"))
+    };
+    Kind::Submit(Submit {
+        user: user.to_owned(),
+        changes_session: code.starts_with("USE"),
+        other_default: other.to_owned(),
+        create_if_missing: Some(Box::new(create)),
+        ..submit_to(id, "default", &format!("op-{number}"))
+    })
+}
+
+impl Bench {
+    fn set_default_session(&mut self, value: DefaultSession) {
+        let mut settings = *self.registry.settings().unwrap();
+        settings.set_default_session(value);
+        settings.client_sessions = 2;
+        self.done(put_settings(settings, settings.version));
+    }
+
+    /// Sends a statement to `default`, and starts it unless it has failed. Returns its number.
+    fn begin_in_default(&mut self, user: &str, code: &str) -> u64 {
+        let (value, number) = (
+            self.registry.default_session(),
+            self.registry.applied_index(),
+        );
+        let statement = self
+            .submitted(to_default(value, user, code, number))
+            .statement
+            .unwrap();
+        let session = self.session(&statement.session_id).clone();
+        self.done(open(
+            &session.session_id,
+            session.epoch,
+            &session.spark_session_id,
+        ));
+        self.done(start(&[statement.job]));
+        statement.job
+    }
+
+    /// Runs a statement in `default`. Returns its error class; empty if it has succeeded.
+    fn in_default(&mut self, user: &str, code: &str) -> String {
+        let job = self.begin_in_default(user, code);
+        if self.state(job) != Running {
+            return self.error_class(job).to_owned();
+        }
+        let epoch = self.session(&self.statement(job).session_id).epoch;
+        self.done(Kind::Finish(finish(job, epoch, Succeeded)));
+        String::new()
+    }
+
+    /// Does what the reaper and the owners do. Returns the ids of the sessions that were closed.
+    fn reap(&mut self) -> Vec<String> {
+        let idle = self.registry.idle_sessions(self.now).into_iter();
+        let idle: Vec<String> = idle.map(|(id, _)| id.into()).collect();
+        for id in &idle {
+            self.done(close(id));
+            self.done(closed(id, self.session(id).epoch));
+        }
+        for _ in 0..2 {
+            let (jobs, sessions) = self.registry.retirable(self.now, 100);
+            self.done(Kind::Retire(Retire {
+                jobs: jobs.into_iter().map(|job| job.0).collect(),
+                sessions: sessions.into_iter().map(String::from).collect(),
+                batches: Vec::new(),
+            }));
+        }
+        idle
+    }
+}
+
+#[test]
+fn users_who_had_state_are_refused_once_after_a_change_in_either_direction() {
+    for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
+        for days in [0, 30] {
+            let mut bench = bench(before);
+            assert_eq!(bench.in_default("ann", "USE sales"), "");
+            bench.set_default_session(after);
+            assert_eq!(bench.reap().len(), 1);
+            bench.now += days * 86_400_000;
+            bench.reap();
+            assert_eq!(bench.in_default("bob", "SELECT 1"), "", "he had no state");
+            assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
+            assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), "");
+        }
+    }
+}
+
+#[test]
+fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
+    for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
+        let mut bench = bench(before);
+        let job = bench.begin_in_default("ann", "USE sales");
+        bench.set_default_session(after);
+        let late = to_default(before, "ann", "SELECT 1", 99);
+        assert_eq!(bench.code(late), RejectionCode::ModeShared);
+        assert_eq!(bench.reap(), [""; 0]);
+        assert_eq!(bench.statement(job).cancel_requested_at_ms, 0);
+        assert_eq!(bench.in_default("ann", "SELECT 1"), RESET);
+        bench.set_default_session(before);
+        assert_eq!(
+            bench.in_default("ann", "SELECT 1"),
+            RESET,
+            "her USE applies again"
+        );
+    }
+}
+
+#[test]
+fn a_users_default_counts_as_a_client_session_and_idles_out() {
+    let mut bench = bench(PerUser);
+    assert_eq!(
+        bench.code(create("default", "shared")),
+        RejectionCode::ModeShared
+    );
+    assert_eq!(bench.in_default("ann", "USE sales"), "");
+    assert_eq!(bench.in_default("bob", "SELECT 1"), "");
+    let third = to_default(PerUser, "eve", "SELECT 1", 99);
+    assert_eq!(bench.code(third), RejectionCode::TooManyClientSessions);
+    bench.now += 5_000;
+    assert_eq!(bench.reap(), ["default@ann", "default@bob"]);
+    bench.now += 30 * 86_400_000;
+    bench.reap();
+    assert!(bench.registry.session(&sid("default@bob")).is_none());
+    assert_eq!(bench.in_default("bob", "SELECT 1"), "");
+    assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
+}
+
+#[test]
+fn the_setting_is_not_stored_until_all_nodes_know_it() {
+    let mut bench = Bench::new(Mode::Shared, 1);
+    bench.set_default_session(PerUser);
+    assert_eq!(
+        bench.registry.default_session(),
+        DefaultSession::Unspecified
+    );
+}
