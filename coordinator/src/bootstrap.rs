@@ -133,7 +133,8 @@ async fn seed_endpoints(registry: &RaftRegistry, config: &Config) -> Result<(), 
     let contains = |all: &[EndpointRecord], name: &str| all.iter().any(|it| it.name == name);
     let missing = own.iter().filter(|it| !contains(&known, &it.name));
     if !config.cluster.peers.is_empty() {
-        for EndpointRecord { name, .. } in missing {
+        let is_in_file = config.given.contains("spark.remote");
+        for EndpointRecord { name, .. } in missing.filter(|_| is_in_file) {
             tracing::warn!(
                 "{name} is in this node's file, but not among the cluster's endpoints; to add it: \
                  libra admin endpoints add {name}"
@@ -184,6 +185,10 @@ fn warn_of_different_settings(registry: &RaftRegistry, config: &Config) {
 }
 
 fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
+    if config.spark.allocation_file.is_none() {
+        // The node's pools are only the defaults.
+        return;
+    }
     let present = registry.pools();
     let pairs = config.pools.iter().filter_map(|wanted| {
         let present = present.iter().find(|pool| pool.name == wanted.name)?;

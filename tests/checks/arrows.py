@@ -83,6 +83,7 @@ PURE = [
     "coordinator/ports/livy/src/request.rs",
     "coordinator/ports/livy/src/schema.rs",
     "coordinator/service/src/batch_command.rs",
+    "coordinator/service/src/grant_review.rs",
     "coordinator/service/src/profile/explain.rs",
     "coordinator/service/src/profile/plan.rs",
     "coordinator/service/src/refusals.rs",

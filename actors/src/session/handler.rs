@@ -329,6 +329,12 @@ fn open_failed(me: &Me, state: &mut State, spark_session_id: &str, error: SparkE
         SparkErrorKind::Conf { .. } | SparkErrorKind::Statement => {
             fail(me, state, *error.error);
         }
+        // An operator can mend a shared server, and its sessions wait for that. An application stays as it was launched.
+        _ if error.unfit_plugin().is_some()
+            && ours(me, state).is_some_and(|view| view.launched_with.is_some()) =>
+        {
+            fail(me, state, *error.error);
+        }
         _ => {
             if state.failed_attempts == 0 {
                 tracing::warn!(session_id = %state.id, %error,

@@ -1,4 +1,5 @@
-//! Checks whether the SparkContext of an endpoint is alive.
+//! Checks whether an endpoint can run statements: whether its SparkContext is alive, and whether Libra can use the
+//! server at all.
 //!
 //! The process of a Spark Connect server can outlive its SparkContext, for example when memory ran out. Then its
 //! port still accepts connections, but every statement fails.
@@ -6,12 +7,17 @@
 use std::time::Duration;
 
 use libra_proto::spark::analyze_plan_request::{Analyze, IsLocal};
-use libra_proto::spark::{AnalyzePlanRequest, Plan, Range, Relation, plan, relation};
+use libra_proto::spark::{
+    AnalyzePlanRequest, AnalyzePlanResponse, Plan, Range, Relation, analyze_plan_response, plan,
+    relation,
+};
+use serde_json::json;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
+use super::session_state::{OPEN_KEY, UNKNOWN_KEY};
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
 /// only one session in Spark.
@@ -19,6 +25,17 @@ pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// Error message of grpc-java when the server's code throws an exception. Without a SparkContext, this also
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
+
+const UNFIT_PLUGIN_CURE: &str = "build the plug-in with the jars of this Spark (deploy/spark-plugin/build.sh), and \
+                                 restart Spark";
+
+/// Why Libra cannot open sessions on a Spark server that answers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unusable {
+    pub problem: String,
+    /// What an operator can do about it.
+    pub cure: &'static str,
+}
 
 impl Client {
     /// Whether the SparkContext of this endpoint is alive. A server that refuses the request, or does not
@@ -33,6 +50,60 @@ impl Client {
     /// # Cancel safety
     /// May be dropped and called again.
     pub async fn has_context(&self, limit: Duration) -> Result<bool, SparkError> {
+        let answer = self.analyze_range(limit).await?;
+        Ok(!answer.is_err_and(|status| has_stopped(&status)))
+    }
+
+    /// Tries the calls that open a session. Returns why they fail on this server; `None` if they work. `limit` is the
+    /// timeout of each call.
+    ///
+    /// # Errors
+    /// When no answer comes in time.
+    ///
+    /// # Cancel safety
+    /// May be dropped and called again.
+    pub async fn why_unusable(&self, limit: Duration) -> Result<Option<Unusable>, SparkError> {
+        let analysis = self.analyze_range(limit).await?;
+        // Other engines need not support this analysis. So only the request for the version decides.
+        if !analysis.is_ok_and(|it| !it.server_side_session_id.is_empty()) {
+            let version = self.fetch_version(PROBE_SESSION, limit).await;
+            if let Some(unusable) = unusable_server(&version) {
+                return Ok(Some(unusable));
+            }
+            version.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
+        }
+        let session = json!({"user": self.endpoint().user_id(), "session": PROBE_SESSION});
+        let opened = self.set_in_plugin(OPEN_KEY, session.to_string(), limit);
+        let Err(error) = opened.await else {
+            return Ok(None);
+        };
+        let has_thrown = matches!(
+            error.kind,
+            SparkErrorKind::Unexplained | SparkErrorKind::JavaError
+        );
+        let problem = match error.unfit_plugin() {
+            Some(problem) => problem,
+            // The plug-in is of an older release, and keeps no state of sessions.
+            None if error.error.message.contains(UNKNOWN_KEY) => return Ok(None),
+            // Older releases of the plug-in do not say what is wrong.
+            None if has_thrown => {
+                "Libra's plug-in fails there, probably because it was built for another release of Spark; Spark's log \
+                 has the error"
+            }
+            None if error.is_from_spark() => return Ok(None),
+            None => return Err(error),
+        };
+        Ok(Some(Unusable {
+            problem: problem.to_owned(),
+            cure: UNFIT_PLUGIN_CURE,
+        }))
+    }
+
+    /// Asks Spark to analyze the plan of `spark.range(1)`. The inner error is the server's answer.
+    async fn analyze_range(
+        &self,
+        limit: Duration,
+    ) -> Result<Result<AnalyzePlanResponse, Status>, SparkError> {
         let range = Range {
             end: 1,
             step: 1,
@@ -54,7 +125,7 @@ impl Client {
         });
         let mut rpc = self.rpc();
         let status = match timeout(limit, rpc.analyze_plan(request)).await {
-            Ok(Ok(_)) => return Ok(true),
+            Ok(Ok(response)) => return Ok(Ok(response.into_inner())),
             Ok(Err(status)) => status,
             Err(_) => Status::deadline_exceeded(format!("no answer within {limit:?}")),
         };
@@ -62,8 +133,40 @@ impl Client {
         if matches!(kind, SparkErrorKind::Refused | SparkErrorKind::Unreachable) {
             return Err(SparkError::of(&self.at_endpoint("AnalyzePlan"), &status));
         }
-        Ok(!has_stopped(&status))
+        Ok(Err(status))
     }
+}
+
+/// What the answer to a request for Spark's version says against the server; `None` if nothing.
+fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusable> {
+    let (problem, cure) = match answer {
+        Ok(answer) if answer.server_side_session_id.is_empty() => {
+            let version = match &answer.result {
+                Some(analyze_plan_response::Result::SparkVersion(it)) => it.version.as_str(),
+                Some(analyze_plan_response::Result::IsLocal(_)) | None => "of an unknown version",
+            };
+            (
+                format!("it runs Spark {version}, and Libra needs Spark 4.0 or later"),
+                "upgrade this Spark, or give Libra another server: libra admin endpoints add",
+            )
+        }
+        Ok(_) => return None,
+        Err(status) => match status.code() {
+            Code::Unauthenticated | Code::PermissionDenied => (
+                format!("it refuses Libra's calls ({})", status.message()),
+                "write the server's token into spark.remote (sc://host:port/;token=…, which implies TLS), and restart the nodes",
+            ),
+            Code::Unimplemented => (
+                "it is no Spark Connect server".to_owned(),
+                "check host and port in spark.remote",
+            ),
+            _ => {
+                let error = SparkError::of("", status);
+                (error.unfit_plugin()?.to_owned(), UNFIT_PLUGIN_CURE)
+            }
+        },
+    };
+    Some(Unusable { problem, cure })
 }
 
 /// Whether this status means that the server's SparkContext has stopped. Some servers say so in the message. Others

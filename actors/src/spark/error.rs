@@ -11,6 +11,10 @@ use tonic::{Code, Status};
 
 use super::details::{self, bounded};
 
+/// The beginning of the plug-in's answer if it was built for another release of Spark. Its class `Errors` has the same
+/// text.
+const UNFIT_PLUGIN: &str = "Libra's plug-in was built for another release";
+
 #[derive(Debug, Clone, PartialEq, Error)]
 #[error("{}", error.message)]
 pub struct SparkError {
@@ -111,6 +115,12 @@ impl SparkError {
                 | SparkErrorKind::Unreadable
                 | SparkErrorKind::Rejected
         )
+    }
+
+    /// What Libra's plug-in says if it was built for another release of Spark. `None` for all other errors.
+    pub fn unfit_plugin(&self) -> Option<&str> {
+        let message = &self.error.message;
+        message.get(message.find(UNFIT_PLUGIN)?..)
     }
 
     /// Whether Spark reports that the statement itself has failed.

@@ -37,6 +37,7 @@ mod ui;
 mod warm_up;
 
 pub use client::{Client, ClientError};
+pub use context::Unusable;
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{SparkError, SparkErrorKind, classify};
 pub use jobs::Jobs;
@@ -44,7 +45,9 @@ pub use libra_proto::spark::get_status_response::operation_status::OperationStat
 pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
-pub use plugin_calls::{GrantRequest, Operations, SparkOperation, TableWait};
+pub use plugin_calls::{
+    CatalogObject, GrantAnswer, GrantRequest, Operations, SparkOperation, TableWait,
+};
 pub use pushed_state::{
     GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
     StateSource,

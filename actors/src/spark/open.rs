@@ -10,6 +10,7 @@ use libra_proto::spark::{
 };
 
 use tokio::time::{Instant, sleep};
+use tonic::Status;
 
 use super::client::{Client, Rpc, user_context};
 use super::error::SparkError;
@@ -45,7 +46,10 @@ impl Client {
         spark_session_id: &str,
         conf: &BTreeMap<String, String>,
     ) -> Result<Incarnation, SparkError> {
-        let first = self.fetch_version(spark_session_id).await?;
+        let first = self.fetch_version(spark_session_id, self.options().open_timeout);
+        let first = first.await;
+        let first =
+            first.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
         let version = match first.result {
             Some(analyze_plan_response::Result::SparkVersion(version)) => version.version,
             Some(analyze_plan_response::Result::IsLocal(_)) | None => {
@@ -90,10 +94,11 @@ impl Client {
         Ok(incarnation)
     }
 
-    async fn fetch_version(
+    pub(super) async fn fetch_version(
         &self,
         spark_session_id: &str,
-    ) -> Result<AnalyzePlanResponse, SparkError> {
+        limit: Duration,
+    ) -> Result<AnalyzePlanResponse, Status> {
         let version = analyze_plan_request::SparkVersion {};
         let message = AnalyzePlanRequest {
             session_id: spark_session_id.to_owned(),
@@ -103,9 +108,7 @@ impl Client {
             analyze: Some(analyze_plan_request::Analyze::SparkVersion(version)),
         };
         let call = |mut rpc: Rpc, request| async move { rpc.analyze_plan(request).await };
-        let answer = self.unary("AnalyzePlan", self.options().open_timeout, message, call);
-        let answer = answer.await;
-        answer.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))
+        self.unary("AnalyzePlan", limit, message, call).await
     }
 
     fn refuse(&self, what: &str) -> SparkError {

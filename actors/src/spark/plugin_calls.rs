@@ -14,7 +14,7 @@ use libra_proto::registry::StatementAccess;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetOption, Operation, Set};
 use libra_proto::spark::{ConfigRequest, KeyValue};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -39,6 +39,9 @@ const OPERATIONS_KEY: &str = "libra.operations";
 const PROFILE_KEY: &str = "libra.profile/";
 const GRANT_REQUESTS_KEY: &str = "libra.grant-requests";
 const GRANT_ANSWER_KEY: &str = "libra.grant-answer";
+/// A table, schema or catalog follows, as JSON.
+const OBJECT_KEY: &str = "libra.object/";
+const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -77,7 +80,7 @@ pub struct SparkOperation {
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
-    /// Rights that the operation lacked. Used in the mode that reports missing rights but does not enforce them.
+    /// Rights that the operation lacked.
     pub missing_rights: Vec<GrantMessage>,
 }
 
@@ -88,6 +91,32 @@ pub struct GrantRequest {
     pub user: String,
     pub revoke: bool,
     pub grants: Vec<GrantMessage>,
+    /// The names that the statement marks as users, with the word `USER`.
+    #[serde(default)]
+    pub users: Vec<String>,
+    /// The object of the grants. Older releases of the plug-in do not send it.
+    pub object: Option<CatalogObject>,
+}
+
+/// The end of a [`GrantRequest`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GrantAnswer {
+    /// Why the statement fails. Empty if Libra has committed it.
+    pub error: String,
+    /// Whether the error is that a REVOKE would not take the right away.
+    pub is_not_revoked: bool,
+    /// The rows of the statement's result.
+    pub warnings: Vec<String>,
+}
+
+/// What Spark's catalog knows about a table, view, schema or catalog.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct CatalogObject {
+    /// False only if the catalog has said that there is no such object.
+    pub exists: bool,
+    /// The users who have created the object and its schema, each as a grant of `OWN`.
+    pub owners: Vec<GrantMessage>,
 }
 
 /// A table that an operation waits for.
@@ -147,12 +176,25 @@ impl Client {
         read.map(Some)
     }
 
-    /// Ends a GRANT or REVOKE statement. `error` is empty if Libra has committed it.
+    /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
+    pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
+        let answer = self.ask_plugin(format!("{OBJECT_KEY}{}", json!(grant)));
+        serde_json::from_str(&answer.await.ok()??).ok()
+    }
+
+    /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
+    pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
+        let answer = self.ask_plugin(MISSING_RIGHTS_KEY.to_owned());
+        serde_json::from_str(&answer.await.ok()??).ok()
+    }
+
+    /// Ends a GRANT or REVOKE statement.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
-    pub async fn answer_grant(&self, id: &str, error: &str) -> Result<(), SparkError> {
-        let answer = json!({"id": id, "error": error});
+    pub async fn answer_grant(&self, id: &str, answer: &GrantAnswer) -> Result<(), SparkError> {
+        let mut answer = json!(answer);
+        answer["id"] = id.into();
         self.set_in_plugin(GRANT_ANSWER_KEY, answer.to_string(), CALL_LIMIT)
             .await
             .map(drop)

@@ -16,9 +16,9 @@ use super::session::SparkSession;
 
 /// The id of a session follows, as JSON.
 const CHANGES_KEY: &str = "libra.session/";
-const OPEN_KEY: &str = "libra.session";
+pub(super) const OPEN_KEY: &str = "libra.session";
 /// Part of the error message from a plug-in that does not know [`OPEN_KEY`].
-const UNKNOWN_KEY: &str = "unknown key";
+pub(super) const UNKNOWN_KEY: &str = "unknown key";
 /// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 

@@ -36,7 +36,7 @@ pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{ChangePoolRequest, CreateSessionRequest, PutPoolRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
-pub use rights::{Grant, GrantList, RightRequest};
+pub use rights::{Grant, GrantList, Granted, RightRequest};
 pub use session::{
     ActiveStatement, Application, Move, Owner, Reset, Session, SessionList, StatementCounts, Stays,
 };

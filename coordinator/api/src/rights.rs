@@ -24,6 +24,9 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(example = "alice")]
     pub by: String,
+    /// Why the grant probably helps nobody. Missing if Libra knows its user or group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// A list of grants.
@@ -50,8 +53,26 @@ pub struct RightRequest {
     pub to: String,
 }
 
-impl From<&GrantRecord> for Grant {
-    fn from(record: &GrantRecord) -> Self {
+/// A right that was granted, as Libra has read it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct Granted {
+    /// The right: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
+    #[schema(example = "SELECT")]
+    pub right: String,
+    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `CODE`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(example = "spark_catalog.sales.orders")]
+    pub object: String,
+    /// `user:NAME`, `group:NAME` or `everyone`.
+    #[schema(example = "user:bob")]
+    pub to: String,
+    /// What may be a mistake, such as a user or a table that does not exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl Grant {
+    pub fn new(record: &GrantRecord, warning: Option<String>) -> Self {
         let grant = record.grant.clone().unwrap_or_default();
         Self {
             right: grant.right().label().to_owned(),
@@ -59,6 +80,7 @@ impl From<&GrantRecord> for Grant {
             to: grant.principal(),
             at: Timestamp::at(record.at_ms),
             by: record.by.clone(),
+            warning,
         }
     }
 }

@@ -64,7 +64,7 @@ pub struct Session {
     /// What the session would lose with its Spark server.
     #[serde(default)]
     pub stays: Vec<Stays>,
-    /// Why the session failed.
+    /// Why the session failed, or why it cannot start on its Spark server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
 }

@@ -22,9 +22,11 @@ pub struct Setting {
     /// The default value.
     #[schema(schema_with = value_schema)]
     pub default: Value,
-    /// The value in the configuration of the node that answers the request.
-    #[schema(schema_with = value_schema)]
-    pub file: Value,
+    /// The value in the configuration of the node that answers the request. Missing if that configuration does not set
+    /// the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = value_schema, required = false)]
+    pub file: Option<Value>,
     /// The meaning of the setting, with its unit.
     #[serde(default)]
     #[schema(example = "Maximum number of statements that run at once on one Spark endpoint")]
@@ -48,7 +50,7 @@ impl From<&admin::Setting> for Setting {
             name: setting.name.clone(),
             value: to_json(&setting.value),
             default: to_json(&setting.default_value),
-            file: to_json(&setting.file),
+            file: (!setting.file.is_empty()).then(|| to_json(&setting.file)),
             description: setting.description.clone(),
             allowed: setting.allowed.clone(),
         }

@@ -130,6 +130,9 @@ pub struct WaitingFor {
     /// The ids of the statements that this one waits for, if Libra knows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub job_ids: Vec<String>,
+    /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
 }
 
 impl From<admin::WaitingFor> for WaitingFor {
@@ -138,6 +141,7 @@ impl From<admin::WaitingFor> for WaitingFor {
             reason: waiting_for.reason(),
             ahead: waiting_for.ahead,
             table: non_empty(&waiting_for.table),
+            message: non_empty(&waiting_for.message),
             job_ids: waiting_for.job_ids,
         }
     }

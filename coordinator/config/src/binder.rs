@@ -186,6 +186,9 @@ impl Binder {
     fn note(&mut self, key: &Key, assignment: &Assignment, bound: Result<(), Allowed>) {
         let Err(allowed) = bound else {
             let origin = assignment.origin.clone();
+            if origin != Origin::Default {
+                self.config.given.0.insert(key.path);
+            }
             self.origins.insert(key.path.to_owned(), origin);
             return;
         };

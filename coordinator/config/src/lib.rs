@@ -47,6 +47,6 @@ pub use pools::default_pools;
 pub use ports::{PORTS, Port, PortRow};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
-    Audit, AuditedSql, Authentication, Cluster, Config, Http, Jwt, Limits, Log, LogFormat, Login,
-    Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
+    Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Limits, Log,
+    LogFormat, Login, Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
 };

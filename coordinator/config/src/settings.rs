@@ -1,6 +1,6 @@
 //! The typed configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -39,7 +39,28 @@ pub struct Config {
     pub spark: Spark,
     /// The pools of a new cluster. They come from the allocation file. Without that file, they are the default pools.
     pub pools: Vec<PoolRecord>,
+    pub given: GivenKeys,
 }
+
+/// The keys that the file, the environment or `--set` has set. All values of this type compare as equal, so two
+/// configurations with the same values are equal.
+#[derive(Debug, Clone, Default)]
+pub struct GivenKeys(pub(super) BTreeSet<&'static str>);
+
+impl GivenKeys {
+    /// Whether the key was set, even if to its default. `path` is a key's full path, such as `spark.remote`.
+    pub fn contains(&self, path: &str) -> bool {
+        self.0.contains(path)
+    }
+}
+
+impl PartialEq for GivenKeys {
+    fn eq(&self, _other: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for GivenKeys {}
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Node {
@@ -457,6 +478,7 @@ impl Config {
             telemetry: Telemetry::default(),
             spark: Spark::default(),
             pools: Vec::new(),
+            given: GivenKeys::default(),
         }
     }
 }

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use futures::Stream;
-use libra_proto::admin::{BackupDone, BackupHeader, backup_response};
+use libra_proto::admin::{BackupDone, BackupHeader, BackupRequest, backup_response};
 use libra_proto::backup::Writer;
 use libra_proto::peer::ReadHistoryResponse;
 use libra_proto::registry::snapshot_record::Entity;
@@ -41,6 +41,7 @@ impl Service {
     pub async fn backup(
         &self,
         caller: &Caller,
+        request: BackupRequest,
     ) -> Result<
         impl Stream<Item = Result<backup_response::Part, ServiceError>> + Send + use<>,
         ServiceError,
@@ -69,7 +70,7 @@ impl Service {
                 runtime,
                 parts,
             };
-            if let Err(StreamEnded) = write(&registry, &history, info, &outgoing) {
+            if let Err(StreamEnded) = write(&registry, &history, info, request, &outgoing) {
                 tracing::warn!("a backup was not completed");
             }
         });
@@ -128,6 +129,7 @@ fn write(
     registry: &Registry,
     history: &History,
     info: BackupHeader,
+    request: BackupRequest,
     outgoing: &Outgoing,
 ) -> Result<(), StreamEnded> {
     outgoing.send(backup_response::Part::Info(info.clone()))?;
@@ -141,7 +143,8 @@ fn write(
             // The driver and its token are left out, because they belong to this cluster only.
             (application.launch, application.driver) = (None, None);
         }
-        if !count(&record, &mut done) {
+        let is_left_out = request.without_tokens && matches!(record.entity, Some(Entity::Token(_)));
+        if is_left_out || !count(&record, &mut done) {
             continue;
         }
         buffer.extend(writer.record(&record));
@@ -193,7 +196,7 @@ fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {
     }
 }
 
-/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, endpoints, tokens and the
+/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, endpoints and the
 /// stored answers to recent requests are left out, because they belong to this cluster only. The state of Spark
 /// sessions is left out, because it can contain secrets, and a restored session begins with a new Spark session.
 /// Uploaded files are left out, because their contents are not in the registry.
@@ -214,6 +217,10 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             done.pools += 1;
             true
         }
+        Some(Entity::Token(_)) => {
+            done.tokens += 1;
+            true
+        }
         Some(Entity::Session(_)) => {
             done.sessions += 1;
             true
@@ -225,7 +232,6 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
         Some(
             Entity::Node(_)
             | Entity::Endpoint(_)
-            | Entity::Token(_)
             | Entity::Request(_)
             | Entity::Staged(_)
             | Entity::SessionState(_)

@@ -156,7 +156,10 @@ impl Service {
             } else {
                 Vec::new()
             };
+            let defect = options.endpoints.defect(&name);
             EndpointDiagnosis {
+                cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
+                problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit,
                 lacks_token: self.lacks_token(&name),
                 reachable: self.shown_endpoint(&name).reachable,
@@ -195,8 +198,8 @@ impl Service {
     fn compared_settings(&self) -> Vec<SettingDiagnosis> {
         let is_seeded = self.view(|registry| registry.settings().is_some());
         let compared = |setting: SettingView| SettingDiagnosis {
+            differs: is_seeded && setting.differs_from_file(),
             key: Key::find(&setting.name).map_or(setting.name, |key| key.path.to_owned()),
-            differs: is_seeded && setting.value != setting.file,
             in_force: if is_seeded {
                 setting.value
             } else {

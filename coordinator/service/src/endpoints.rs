@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use libra_actors::spark::{CallObserver, Endpoint, EndpointError, StateSource};
+use libra_actors::spark::{CallObserver, Endpoint, EndpointError, StateSource, Unusable};
 use libra_config::{Config, shorten};
 use libra_proto::admin::{self, Reachable};
 use libra_proto::registry::{
@@ -41,7 +41,44 @@ struct Inner {
     /// The result of the last attempt to connect, by the name of the endpoint.
     ports: Mutex<BTreeMap<String, PortState>>,
     /// Names of endpoints that accept connections but run nothing, each with the reason.
-    dead: Mutex<BTreeMap<String, &'static str>>,
+    dead: Mutex<BTreeMap<String, Defect>>,
+}
+
+/// Why a Spark server runs nothing, although it accepts connections.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Defect {
+    /// The error for requests that need the server.
+    pub code: ErrorCode,
+    pub problem: String,
+    /// What an operator can do about it.
+    pub cure: &'static str,
+}
+
+impl Defect {
+    /// The defect of a server that has worked before.
+    pub fn stopped(problem: &str) -> Self {
+        Self {
+            code: ErrorCode::SparkStopped,
+            problem: problem.to_owned(),
+            cure: "restart this Spark server. If it has never worked, check its port and use_ssl in spark.remote",
+        }
+    }
+
+    /// Says what is wrong with the endpoint, and what helps.
+    pub fn describe(&self, endpoint: &str) -> String {
+        let Self { problem, cure, .. } = self;
+        format!("Libra cannot use {endpoint}: {problem}. An operator can help: {cure}")
+    }
+}
+
+impl From<Unusable> for Defect {
+    fn from(Unusable { problem, cure }: Unusable) -> Self {
+        Self {
+            code: ErrorCode::SparkUnusable,
+            problem,
+            cure,
+        }
+    }
 }
 
 /// The result of an attempt to connect to a port.
@@ -224,24 +261,24 @@ impl Endpoints {
 
     /// Records why an endpoint runs nothing although it accepts connections; `None` if the endpoint works. Returns
     /// true if the reason has changed.
-    pub fn set_dead(&self, name: &str, reason: Option<&'static str>) -> bool {
+    pub fn set_dead(&self, name: &str, reason: Option<&Defect>) -> bool {
         let mut dead = self.0.dead.lock();
         let before = match reason {
-            Some(reason) => dead.insert(name.to_owned(), reason),
+            Some(reason) => dead.insert(name.to_owned(), reason.clone()),
             None => dead.remove(name),
         };
-        before != reason
+        before.as_ref() != reason
     }
 
     /// Why an endpoint runs nothing although it accepts connections; `None` if the endpoint works.
-    pub fn why_dead(&self, name: &str) -> Option<&'static str> {
-        self.0.dead.lock().get(name).copied()
+    pub fn defect(&self, name: &str) -> Option<Defect> {
+        self.0.dead.lock().get(name).cloned()
     }
 
     /// Whether the endpoint accepts connections and runs statements; `None` before the first attempt to connect.
     pub fn is_up(&self, name: &str) -> Option<bool> {
         let port = self.0.ports.lock().get(name).copied()?;
-        Some(port == PortState::Open && self.why_dead(name).is_none())
+        Some(port == PortState::Open && !self.0.dead.lock().contains_key(name))
     }
 
     /// Names of the endpoints that refuse connections or run nothing.
@@ -311,11 +348,18 @@ impl Service {
     /// # Errors
     /// When the endpoint runs nothing.
     pub fn refuse_if_dead(&self, endpoint: &str) -> Result<(), ServiceError> {
-        let Some(reason) = self.inner.options.endpoints.why_dead(endpoint) else {
+        let Some(defect) = self.inner.options.endpoints.defect(endpoint) else {
             return Ok(());
         };
-        let message = format!("{endpoint}: {reason}; nothing was run");
-        Err(ServiceError::new(ErrorCode::SparkStopped, message).with("endpoint", endpoint))
+        let message = format!("nothing was run. {}", defect.describe(endpoint));
+        Err(ServiceError::new(defect.code, message).with("endpoint", endpoint))
+    }
+
+    /// Says why the endpoint runs nothing although it accepts connections, and what helps. `None` if it has no such
+    /// defect.
+    pub(super) fn describe_defect(&self, endpoint: &str) -> Option<String> {
+        let defect = self.inner.options.endpoints.defect(endpoint)?;
+        Some(defect.describe(endpoint))
     }
 
     /// Chooses the endpoint with the smallest load for the next session. In a tie, the first endpoint wins. An endpoint

@@ -86,6 +86,9 @@ table! {
     /// after a 429, and the queries may run forever.
     TooManyStreamingQueries: "too-many-streaming-queries", 409, "Too many streaming queries",
         "stop one, or raise the setting limits.streaming-queries";
+    /// No such grant exists, and the revocation would not have the effect that its sender expects.
+    NotRevoked: "not-revoked", 409, "The right cannot be revoked this way",
+        "`libra admin rights list --user NAME` shows all grants of a user";
     StatementNotFinished: "statement-not-finished", 409, "The statement has not ended";
     StatementFailed: "statement-failed", 409, "The statement has no result";
     BodyTooLarge: "body-too-large", 413, "The body is too long";
@@ -140,6 +143,9 @@ table! {
     /// The Spark server accepts connections, but runs nothing.
     SparkStopped: "spark-stopped", 409, "Spark has stopped",
         "restart that Spark Connect server: its process is there, but its SparkContext is not";
+    /// The Spark server answers, but Libra cannot open sessions there.
+    SparkUnusable: "spark-unusable", 409, "Libra cannot use the Spark server",
+        "`libra admin doctor` names the problem and the cure";
     /// The request did not finish before its deadline.
     DeadlineExceeded: "deadline-exceeded", 504, "The request took too long";
 

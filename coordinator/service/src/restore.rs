@@ -14,6 +14,7 @@ use libra_proto::registry::{
     BatchRecord, RestoreBegin, RestoreEnd, RestorePart, SnapshotRecord, StatementRecord, applied,
     command,
 };
+use libra_raft::registry::{RESTORED_TOKENS_LEVEL, Registry};
 use libra_results::history::History;
 use prost::Message;
 use tempfile::TempDir;
@@ -131,6 +132,17 @@ impl ActiveRestore<'_> {
     }
 
     async fn record(&mut self, record: SnapshotRecord) -> Result<(), ServiceError> {
+        if matches!(record.entity, Some(Entity::Token(_))) {
+            if self.start.without_tokens {
+                self.counted.tokens_left_out += 1;
+                return Ok(());
+            }
+            if self.service.view(Registry::feature_level) < RESTORED_TOKENS_LEVEL {
+                let message = "the backup has tokens, and some nodes of this cluster are too old to restore them. \
+                               --without-tokens leaves them out";
+                return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
+            }
+        }
         self.count(&record);
         if self.start.dry_run {
             return Ok(());
@@ -170,6 +182,7 @@ impl ActiveRestore<'_> {
         let counted = &mut self.counted;
         match &record.entity {
             Some(Entity::Pool(_)) => counted.pools += 1,
+            Some(Entity::Token(_)) => counted.tokens += 1,
             Some(Entity::Session(session)) => {
                 counted.sessions += 1;
                 counted.sessions_reopened += u64::from(session.state().is_live());
@@ -241,9 +254,14 @@ impl ActiveRestore<'_> {
             sessions = restored.sessions,
             statements = restored.statements,
             outcomes_unknown = restored.outcomes_unknown,
+            tokens = self.counted.tokens,
             "restored from a backup"
         );
+        let identity = self.caller.identity();
         Ok(RestoreResponse {
+            tokens: self.counted.tokens,
+            tokens_left_out: self.counted.tokens_left_out,
+            ends_own_token: identity.is_some_and(|it| self.service.is_revoked(it)),
             info,
             sessions: restored.sessions,
             statements: restored.statements + self.n_past,

@@ -1,6 +1,9 @@
 //! Rights on tables: who may do what in Spark. Libra's plug-in in Spark checks them.
 
-use libra_actors::spark::{GrantMessage, GrantRequest};
+use futures::future::join_all;
+use libra_actors::spark::{
+    CatalogObject, Client, ClientOptions, GrantAnswer, GrantMessage, GrantRequest,
+};
 use libra_config::{Launch, Manager};
 use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
@@ -11,7 +14,8 @@ use libra_raft::registry::Registry;
 use tokio::time::Instant;
 
 use super::caller::forbidden;
-use super::{Caller, READER, Role, Service, ServiceError};
+use super::grant_review::{AskedGrant, Principals, Review};
+use super::{Caller, ErrorCode, READER, Role, Service, ServiceError};
 
 /// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
@@ -22,12 +26,31 @@ const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
 /// Conditions for a list of grants. `None` matches all.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct GrantFilter<'a> {
-    /// True = lists missing rights instead of granted rights. Missing rights are recorded while they are only reported.
+    /// True = lists missing rights instead of granted rights. Missing rights are recorded unless rights are `off`.
     pub missing: bool,
     /// Only grants to this user, to the groups that the user had at the last login, and to everyone.
     pub user: Option<&'a str>,
     /// Only grants on this object, and on the schema, catalog or folder that contains it.
     pub object: Option<(&'a str, Naming)>,
+}
+
+/// A grant in a list.
+#[derive(Debug, Clone)]
+pub struct ListedGrant {
+    pub record: GrantRecord,
+    /// Why the grant probably helps nobody. `None` if Libra knows its user or group.
+    pub warning: Option<String>,
+}
+
+/// What a call of [`Service::change_rights`] has done.
+#[derive(Debug, Clone)]
+pub struct GrantOutcome {
+    /// False if there was nothing to change.
+    pub changed: bool,
+    /// The grants as Libra has understood them, in the order of the request.
+    pub grants: Vec<Grant>,
+    /// What may differ from the caller's intention, as sentences.
+    pub warnings: Vec<String>,
 }
 
 /// Parses a grant: see [`Grant::parse`].
@@ -39,15 +62,18 @@ pub fn parse_grant(
     object: &str,
     to: &str,
     naming: Naming,
-) -> Result<Grant, ServiceError> {
-    Grant::parse(right, object, to, naming).map_err(|GrantError { field, allowed }| {
-        let value = match field {
-            "right" => right,
-            "to" => to,
-            _ => object,
-        };
-        ServiceError::invalid(field, value, allowed)
-    })
+) -> Result<AskedGrant, ServiceError> {
+    let grant =
+        Grant::parse(right, object, to, naming).map_err(|GrantError { field, allowed }| {
+            let value = match field {
+                "right" => right,
+                "to" => to,
+                _ => object,
+            };
+            ServiceError::invalid(field, value, allowed)
+        })?;
+    let names_user = Grant::names_user(to);
+    Ok(AskedGrant { grant, names_user })
 }
 
 impl Service {
@@ -60,7 +86,7 @@ impl Service {
         &self,
         caller: &Caller,
         filter: GrantFilter<'_>,
-    ) -> Result<Vec<GrantRecord>, ServiceError> {
+    ) -> Result<Vec<ListedGrant>, ServiceError> {
         let object = filter.object.map(|(text, naming)| {
             Grant::parse_object(text, naming)
                 .map_err(|error| ServiceError::invalid(error.field, text, error.allowed))
@@ -68,6 +94,10 @@ impl Service {
         let object = object.transpose()?;
         let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.catch_up(caller).await?;
+        if filter.missing {
+            self.fetch_missing_rights().await;
+        }
+        let principals = self.principals();
         Ok(self.view(|registry| {
             let owned = owned_by(registry, caller);
             let is_visible = |grant: &Grant| {
@@ -87,42 +117,139 @@ impl Service {
                         .is_some_and(|it| is_visible(it) && matches(it))
                     && !(filter.missing && is_granted(registry, record))
             });
-            found.cloned().collect()
+            let listed = found.map(|record| ListedGrant {
+                warning: record
+                    .grant
+                    .as_ref()
+                    .filter(|_| !record.is_missing)
+                    .and_then(|it| principals.doubt(it)),
+                record: record.clone(),
+            });
+            listed.collect()
         }))
     }
 
-    /// Grants or revokes rights. Returns whether anything has changed. Statements that are submitted after this call
-    /// have the new rights.
+    /// Grants or revokes rights on one object. Statements that are submitted after this call have the new rights.
     ///
     /// # Errors
     /// When a grant is too long, the caller is no administrator and lacks the right `OWN`, or there is no leader.
+    /// [`ErrorCode::NotRevoked`] if a revocation would take nothing away, although its caller expects that. Then none of
+    /// the rights is revoked.
     pub async fn change_rights(
         &self,
         caller: &Caller,
-        grants: Vec<Grant>,
+        grants: Vec<AskedGrant>,
         change: GrantChange,
-    ) -> Result<bool, ServiceError> {
+    ) -> Result<GrantOutcome, ServiceError> {
         if caller.may_administer().is_err() {
             self.check_owns(caller, &grants).await?;
         }
-        if grants.is_empty() {
+        let Some(first) = grants.first() else {
             return Err(ServiceError::invalid(
                 "rights",
                 "",
                 "at least one right and one name",
             ));
+        };
+        let object = self.catalog_object(&first.grant).await;
+        self.review_and_commit(caller, &grants, change, object.as_ref())
+            .await
+    }
+
+    /// Asks the Spark servers about the object of a grant. `None` if none of them answers.
+    async fn catalog_object(&self, grant: &Grant) -> Option<CatalogObject> {
+        if matches!(grant.kind(), ObjectKind::Path | ObjectKind::Code) {
+            return None;
         }
-        self.propose_grants(caller, grants, change).await
+        let (clients, grant) = (self.working_servers(), GrantMessage::from(grant));
+        let answers = join_all(clients.iter().map(|it| it.catalog_object(&grant))).await;
+        // Servers can have different catalogs.
+        answers.into_iter().flatten().max_by_key(|it| it.exists)
+    }
+
+    /// Clients for the shared Spark servers that run statements now.
+    fn working_servers(&self) -> Vec<Client> {
+        let endpoints = &self.inner.options.endpoints;
+        let names = endpoints.names().into_iter();
+        let up = names.filter(|name| endpoints.is_up(name) == Some(true));
+        let found = up.filter_map(|name| endpoints.find(&name).ok());
+        let clients = found.filter_map(|it| Client::new(&it, ClientOptions::default()).ok());
+        clients.collect()
+    }
+
+    /// Compares a change with the present grants, users and groups, and commits it.
+    async fn review_and_commit(
+        &self,
+        caller: &Caller,
+        asked: &[AskedGrant],
+        change: GrantChange,
+        object: Option<&CatalogObject>,
+    ) -> Result<GrantOutcome, ServiceError> {
+        self.catch_up(caller).await?;
+        let principals = self.principals();
+        let owners = object.into_iter().flat_map(|it| &it.owners);
+        let owners: Vec<Grant> = owners.filter_map(GrantMessage::to_grant).collect();
+        let reviewed = self.view(|registry| {
+            let granted = registry.grants().filter(|record| !record.is_missing);
+            let review = Review {
+                granted: granted.filter_map(|it| it.grant.as_ref()).collect(),
+                owners: object.map(|_| owners.as_slice()),
+                is_unknown_object: object.is_some_and(|it| !it.exists),
+                principals: &principals,
+                mode: rights_mode(registry),
+            };
+            match change {
+                GrantChange::Revoke => review.revocation(asked),
+                _ => Ok(review.grant(asked)),
+            }
+        });
+        let reviewed = reviewed.map_err(|why| ServiceError::new(ErrorCode::NotRevoked, why))?;
+        Ok(GrantOutcome {
+            changed: self
+                .propose_grants(caller, reviewed.changes, change)
+                .await?,
+            grants: reviewed.meant,
+            warnings: reviewed.warnings,
+        })
+    }
+
+    /// The users and groups that Libra knows from tokens, logins and its configuration.
+    fn principals(&self) -> Principals {
+        let mut principals = Principals::new(self.requires_authentication());
+        let security = &self.inner.options.config.security;
+        let lists = [&security.admins, &security.viewers].into_iter();
+        for members in lists.chain(security.pools.values()) {
+            principals.add_groups(&members.groups);
+            for user in &members.users {
+                principals.add_user(user, &[], security.admins.users.contains(user));
+            }
+        }
+        self.view(|registry| {
+            for token in registry.tokens() {
+                principals.add_groups(&token.groups);
+                if token.revoked_at_ms == 0 {
+                    let role = self.role(&token.role, &token.user, &token.groups);
+                    principals.add_user(&token.user, &token.groups, role == Role::Admin);
+                } else {
+                    principals.add_user(&token.user, &[], false);
+                }
+            }
+            for user in registry.users() {
+                principals.add_user(&user.user, &user.groups, user.is_admin);
+            }
+        });
+        principals
     }
 
     /// Checks that the caller has the right `OWN` on the objects of these grants. Only Spark's catalog knows who has
     /// created a table, so a table's creator must use the SQL statements `GRANT` and `REVOKE` instead.
-    async fn check_owns(&self, caller: &Caller, grants: &[Grant]) -> Result<(), ServiceError> {
+    async fn check_owns(&self, caller: &Caller, grants: &[AskedGrant]) -> Result<(), ServiceError> {
         caller.may_run()?;
         self.catch_up(caller).await?;
         let owns_all = self.view(|registry| {
             let owned = owned_by(registry, caller);
-            let is_owned = |grant| owned.iter().any(|it| it.applies_to_object(grant));
+            let is_owned =
+                |asked: &AskedGrant| owned.iter().any(|it| it.applies_to_object(&asked.grant));
             !owned.is_empty() && grants.iter().all(is_owned)
         });
         if owns_all && !self.statement_access(caller).is_reader {
@@ -156,39 +283,71 @@ impl Service {
         }
     }
 
-    /// Commits a `GRANT` or `REVOKE` statement. Spark has checked that its user may do this.
-    ///
-    /// # Errors
-    /// When there is no leader.
-    pub async fn commit_grant_request(&self, request: &GrantRequest) -> Result<(), ServiceError> {
+    /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
+    /// this.
+    pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
+        match self.commit_statement(request).await {
+            Ok(outcome) => GrantAnswer {
+                warnings: outcome.warnings,
+                ..GrantAnswer::default()
+            },
+            Err(error) => GrantAnswer {
+                is_not_revoked: error.code == ErrorCode::NotRevoked,
+                error: error.message,
+                ..GrantAnswer::default()
+            },
+        }
+    }
+
+    async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
         let caller = self.caller(Instant::now());
-        let user = request.user.parse().ok();
-        let kind = match request.revoke {
+        let caller = caller.on_behalf_of(request.user.parse().ok())?;
+        let change = match request.revoke {
             true => GrantChange::Revoke,
             false => GrantChange::Grant,
         };
-        let grants = request.grants.iter().filter_map(GrantMessage::to_grant);
-        let caller = caller.on_behalf_of(user)?;
-        self.propose_grants(&caller, grants.collect(), kind)
+        let mut asked = Vec::new();
+        for mut grant in request.grants.iter().filter_map(GrantMessage::to_grant) {
+            let to = match request.users.contains(&grant.to) {
+                true => format!("user:{}", grant.to),
+                false => grant.to,
+            };
+            grant.to = Grant::parse_principal(&to)
+                .map_err(|error| ServiceError::invalid(error.field, &*to, error.allowed))?;
+            let names_user = Grant::names_user(&to);
+            asked.push(AskedGrant { grant, names_user });
+        }
+        self.review_and_commit(&caller, &asked, change, request.object.as_ref())
             .await
-            .map(drop)
     }
 
-    /// Records the rights that statements have lacked since the last call. Applies if missing rights are only reported.
+    /// Records the rights that statements have lacked, as far as Spark has reported them.
     pub async fn record_missing_rights(&self) {
-        if self.view(rights_mode) == RightsMode::Off {
-            return;
-        }
-        let missing: Vec<Grant> = self.view(|registry| {
+        if self.view(rights_mode) != RightsMode::Off {
             let reported = self.inner.spark_operations.missing_rights();
+            self.record_missing(&reported).await;
+        }
+    }
+
+    /// Asks the Spark servers for the rights that were missing, and records them. The regular reports come only while
+    /// statements run, so they can lack the last refusals.
+    async fn fetch_missing_rights(&self) {
+        let clients = self.working_servers();
+        let answers = join_all(clients.iter().map(Client::take_missing_rights)).await;
+        let reported: Vec<_> = answers.into_iter().flatten().flatten().collect();
+        self.record_missing(&reported).await;
+    }
+
+    async fn record_missing(&self, reported: &[GrantMessage]) {
+        let missing: Vec<Grant> = self.view(|registry| {
             let grants = reported.iter().filter_map(GrantMessage::to_grant);
-            let new =
-                grants.filter(|grant| !is_too_long(grant) && !registry.has_grant_record(grant));
-            new.collect()
+            // A request that does not come from Libra has no user.
+            let grants = grants.filter(|grant| !grant.to.is_empty() && !is_too_long(grant));
+            grants.filter(|it| !registry.has_grant_record(it)).collect()
         });
         if !missing.is_empty() {
             let caller = self.caller(Instant::now());
-            // After an error, the same rights are found again.
+            // After an error, the next statement that lacks these rights reports them again.
             let _ = self
                 .propose_grants(&caller, missing, GrantChange::Report)
                 .await;
@@ -273,6 +432,10 @@ impl Service {
         if is_allowed {
             return Ok(());
         }
+        if !matches!(mode, RightsMode::Off | RightsMode::Unspecified) {
+            // After an error, the next batch reports it.
+            let _ = self.report_missing(caller, needed).await;
+        }
         if let Some(reason) = self
             .config()
             .batch_launch()
@@ -289,16 +452,11 @@ impl Service {
                 "`{user}` lacks the right CODE, which a batch needs, because its program can read all that Spark can \
                  read. An administrator can grant it: libra admin rights grant CODE --to {user}"
             ))),
-            RightsMode::Report => {
-                // After an error, the next batch reports it.
-                let _ = self.report_missing(caller, needed).await;
-                Ok(())
-            }
-            RightsMode::Off | RightsMode::Unspecified => Ok(()),
+            RightsMode::Report | RightsMode::Off | RightsMode::Unspecified => Ok(()),
         }
     }
 
-    /// Records a right that somebody lacks, while missing rights are only reported.
+    /// Records a right that somebody lacks.
     async fn report_missing(&self, caller: &Caller, needed: Grant) -> Result<(), ServiceError> {
         if self.view(|registry| registry.has_grant_record(&needed)) {
             return Ok(());

@@ -13,7 +13,7 @@ use libra_raft::registry::{Registry, SHARED_SESSION, session_key};
 use uuid::Uuid;
 
 use super::conf::check_conf;
-use super::snapshots::{session_snapshot, shown_state};
+use super::snapshots::shown_state;
 use super::{Caller, ErrorCode, FieldError, Limit, Service, ServiceError, SessionSnapshot};
 
 /// Parameters of a new session.
@@ -126,7 +126,7 @@ impl Service {
         };
         match applied {
             applied::Result::Session(record) => {
-                Ok(self.view(|registry| session_snapshot(registry, &record)))
+                Ok(self.view(|registry| self.session_snapshot(registry, &record)))
             }
             _ => Err(ServiceError::internal(
                 "the session was created, but the registry returned no result",
@@ -183,7 +183,7 @@ impl Service {
     pub(super) fn session_here(&self, id: &SessionId) -> Result<SessionSnapshot, ServiceError> {
         let found = self.view(|registry| {
             let record = registry.session(id)?;
-            Some(session_snapshot(registry, record))
+            Some(self.session_snapshot(registry, record))
         });
         found.ok_or_else(|| ServiceError::unknown_session(id))
     }
@@ -210,7 +210,7 @@ impl Service {
             };
             let mut rest = matching(after);
             let page = rest.by_ref().take(limit);
-            let mut sessions: Vec<_> = page.map(|r| session_snapshot(registry, r)).collect();
+            let mut sessions: Vec<_> = page.map(|r| self.session_snapshot(registry, r)).collect();
             for session in &mut sessions {
                 session
                     .active

@@ -8,7 +8,7 @@ use libra_proto::registry::{
     ApplicationRecord, SessionRecord, SessionState, SessionStateRecord, StatementRecord,
     StatementState, Usage,
 };
-use libra_proto::types::{JobId, NodeId, SessionId};
+use libra_proto::types::{ErrorClass, JobId, NodeId, SessionId};
 use libra_raft::registry::{Registry, StatementCounts};
 use libra_results::live::LiveStatus;
 
@@ -131,6 +131,24 @@ impl Service {
     }
 }
 
+impl Service {
+    /// Returns the snapshot of a session. If the session cannot start because of its Spark server, the record's `error`
+    /// says why.
+    pub(super) fn session_snapshot(
+        &self,
+        registry: &Registry,
+        record: &SessionRecord,
+    ) -> SessionSnapshot {
+        let mut snapshot = session_snapshot(registry, record);
+        if record.state() == SessionState::Starting
+            && let Some(defect) = self.describe_defect(&record.endpoint)
+        {
+            snapshot.record.error = Some(ErrorClass::SparkUnreachable.error(defect));
+        }
+        snapshot
+    }
+}
+
 /// Returns the session's state as the APIs show it.
 pub(super) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin::SessionState {
     let id = record.session_id.parse::<SessionId>();
@@ -146,7 +164,7 @@ pub(super) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin:
     }
 }
 
-pub(super) fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnapshot {
+fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnapshot {
     let owner = registry.node(NodeId(record.owner_node));
     let owner_http = owner.map_or_else(String::new, |node| node.http.clone());
     let id = record.session_id.parse::<SessionId>().ok();

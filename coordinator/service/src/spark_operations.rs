@@ -75,7 +75,7 @@ impl SparkOperations {
         waits_changed
     }
 
-    /// The rights that the known operations lacked. Applies while missing rights are reported but not enforced.
+    /// The rights that the known operations lacked.
     pub(super) fn missing_rights(&self) -> Vec<GrantMessage> {
         let servers = self.0.lock();
         let known = servers.values().flat_map(BTreeMap::values);

@@ -22,8 +22,12 @@ impl Service {
         let records: Vec<&StatementRecord> = records.into_iter().collect();
         let queued = registry.waiting(records.iter().copied()).into_iter();
         let queued = queued.map(|(job, waiting)| {
+            let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
+            let statement = registry.statement(job).filter(|_| !is_paused);
+            let defect = statement.and_then(|it| self.describe_defect(&it.endpoint));
             let reason = match waiting.reason {
                 registry::WaitReason::PoolPaused => WaitReason::PoolPaused,
+                _ if defect.is_some() => WaitReason::SparkUnreachable,
                 _ if self.is_endpoint_unreachable(registry, job) => WaitReason::SparkUnreachable,
                 registry::WaitReason::Slot => WaitReason::Slot,
                 registry::WaitReason::PoolLimit => WaitReason::PoolLimit,
@@ -32,6 +36,7 @@ impl Service {
             let waiting_for = WaitingFor {
                 reason: reason.into(),
                 ahead: waiting.ahead,
+                message: defect.unwrap_or_default(),
                 ..WaitingFor::default()
             };
             (job, with_kept_slots(registry, job, waiting_for))
@@ -62,6 +67,7 @@ impl Service {
             ahead: wait.operations.len() as u64,
             table: wait.table.clone(),
             job_ids: jobs.iter().map(JobId::to_string).collect(),
+            ..WaitingFor::default()
         })
     }
 

@@ -10,7 +10,7 @@ use libra_actors::Dial;
 use libra_actors::spark::{Client, ClientOptions, Endpoint};
 use libra_actors::watchdog::exit_on_panic;
 use libra_config::Config;
-use libra_service::{ComponentHealth, Endpoints, HealthProbe, PortState};
+use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -27,7 +27,7 @@ const CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
 /// An endpoint that has not answered for this long counts as down, even if its port is open. A full garbage collection
 /// in Spark takes less time than this limit.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
-const STOPPED: &str = "its SparkContext has stopped, and Spark must be restarted";
+const STOPPED: &str = "its SparkContext has stopped";
 const SILENT: &str = "Spark takes connections and answers nothing";
 /// With less free space, the disk is shown as down, and the registry refuses writes.
 const MIN_FREE_BYTES: u64 = 64 << 20;
@@ -180,17 +180,23 @@ async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
 }
 
 async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextCheck) {
-    let reason = check.why_dead().await;
-    if endpoints.set_dead(name, reason) {
-        let up = reason.is_none();
-        tracing::info!(endpoint = name, up, reason, "Spark Connect endpoint");
+    let defect = check.defect().await;
+    if endpoints.set_dead(name, defect.as_ref()) {
+        match defect {
+            Some(defect) => tracing::warn!(endpoint = name, "{}", defect.describe(name)),
+            None => tracing::info!(endpoint = name, up = true, "Spark Connect endpoint"),
+        }
     }
 }
 
-/// Checks whether the SparkContext of one endpoint runs.
+/// Checks whether the SparkContext of one endpoint runs, and whether Libra can use the server.
 struct ContextCheck {
     client: Client,
     answered_at: Instant,
+    /// Whether sessions can be opened. That holds until the server is replaced, so it is not checked each time.
+    is_usable: bool,
+    /// Why they could not be opened at the last check.
+    unusable: Option<Defect>,
 }
 
 impl ContextCheck {
@@ -202,19 +208,31 @@ impl ContextCheck {
         Some(Self {
             client: Client::new(endpoint, options).ok()?,
             answered_at: Instant::now(),
+            is_usable: false,
+            unusable: None,
         })
     }
 
-    /// Asks the endpoint whether its SparkContext runs. Returns why the endpoint cannot run statements; `None` if it
-    /// can.
-    async fn why_dead(&mut self) -> Option<&'static str> {
-        match self.client.has_context(CONTEXT_TIMEOUT).await {
-            Ok(is_running) => {
-                self.answered_at = Instant::now();
-                (!is_running).then_some(STOPPED)
-            }
-            Err(_) => (self.answered_at.elapsed() > MAX_SILENCE).then_some(SILENT),
+    /// Returns why the endpoint cannot run statements; `None` if it can.
+    async fn defect(&mut self) -> Option<Defect> {
+        let Ok(is_running) = self.client.has_context(CONTEXT_TIMEOUT).await else {
+            // Behind a proxy, this is the only sign of a restart.
+            self.is_usable = false;
+            let is_silent = self.answered_at.elapsed() > MAX_SILENCE;
+            let silent = is_silent.then(|| Defect::stopped(SILENT));
+            return silent.or_else(|| self.unusable.clone());
+        };
+        self.answered_at = Instant::now();
+        if !is_running {
+            return Some(Defect::stopped(STOPPED));
         }
+        if !self.is_usable
+            && let Ok(unusable) = self.client.why_unusable(CONTEXT_TIMEOUT).await
+        {
+            self.is_usable = unusable.is_none();
+            self.unusable = unusable.map(Defect::from);
+        }
+        self.unusable.clone()
     }
 }
 

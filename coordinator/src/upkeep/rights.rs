@@ -79,10 +79,7 @@ async fn answer_until_failure(
         let Some(request) = client.grant_request().await? else {
             continue;
         };
-        let committed = service.commit_grant_request(&request).await;
-        let error = committed.err().map(|error| error.message);
-        client
-            .answer_grant(&request.id, &error.unwrap_or_default())
-            .await?;
+        let answer = service.commit_grant_request(&request).await;
+        client.answer_grant(&request.id, &answer).await?;
     }
 }

@@ -89,14 +89,43 @@ impl Grant {
             }
             _ => parse_object(object, naming).ok_or(error("object", naming.examples())),
         }?;
-        let to =
-            parse_principal(to).ok_or(error("to", "`user:NAME`, `group:NAME` or `everyone`"))?;
+        let to = Self::parse_principal(to)?;
         Ok(Self {
             right: right.into(),
             kind: kind.into(),
             name,
             to,
         })
+    }
+
+    /// Parses who gets a right. Returns the name as SQL has it: `bob`, `group analysts` or `everyone`.
+    ///
+    /// # Errors
+    /// When the name is empty or not allowed.
+    pub fn parse_principal(text: &str) -> Result<String, GrantError> {
+        parse_principal(text).ok_or(GrantError {
+            field: "to",
+            allowed: "`user:NAME`, `group:NAME` or `everyone`",
+        })
+    }
+
+    /// Whether the text says that it names a user, as `user:bob` does. A plain name can also mean a group.
+    pub fn names_user(text: &str) -> bool {
+        after(text.trim(), "user:").is_some()
+    }
+
+    /// The group that has the right. `None` if a user or everyone has it.
+    pub fn group(&self) -> Option<&str> {
+        self.to.strip_prefix(GROUP)
+    }
+
+    /// The same right for the group that has the name of this grant's user.
+    #[must_use]
+    pub fn to_group_of_same_name(&self) -> Self {
+        Self {
+            to: format!("{GROUP}{}", self.to),
+            ..self.clone()
+        }
     }
 
     /// Parses an object for a search, without a right. A text with a slash or a colon is a path.

@@ -10,6 +10,7 @@ mod job_properties;
 mod limits;
 mod pool_terms;
 mod session_state;
+mod setting;
 mod totals;
 mod transitions;
 mod upload;

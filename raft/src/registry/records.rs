@@ -25,6 +25,9 @@ use xxhash_rust::xxh3::xxh3_128;
 /// - 11: the changes that have a constant with this value.
 pub const FEATURE_LEVEL: u32 = 11;
 
+/// From this feature level on, a restore takes over the tokens of the backup.
+pub const RESTORED_TOKENS_LEVEL: u32 = 11;
+
 /// From this feature level on, the registry stores the setting `session.default`.
 pub const DEFAULT_SESSION_LEVEL: u32 = 11;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use libra_proto::registry::{
     ApplicationRecord, ApplicationState, BatchRecord, BatchState, CleanupRecord, Incarnation,
     Rejection, RejectionCode, Restored, SessionRecord, SessionReset, SessionState, Settings,
-    StatementRecord, StatementState, Unreachable,
+    StatementRecord, StatementState, TokenRecord, Unreachable,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::error::reject;
 use super::lost_state;
 use super::placement::{Load, place};
-use super::records::{MAX_RESETS, Records, has_ended};
+use super::records::{MAX_RESETS, RESTORED_TOKENS_LEVEL, Records, has_ended};
 
 /// Sessions restored from a backup give this as the reason for their reset.
 const RESTORE_REASON: &str = "restored from a backup";
@@ -94,6 +94,7 @@ pub(super) fn revive(
         pools: backup.pools,
         grants: backup.grants,
         users: backup.users,
+        tokens: tokens(present, backup.tokens),
         sessions,
         applications,
         statements,
@@ -108,6 +109,26 @@ pub(super) fn revive(
         ..present.clone()
     };
     Ok((records, summary))
+}
+
+/// Returns the tokens of the new cluster and those of the backup. The new cluster's tokens stay, because its operator
+/// uses one. A token that is revoked in either of them stays revoked.
+fn tokens(
+    present: &Records,
+    backup: BTreeMap<String, TokenRecord>,
+) -> BTreeMap<String, TokenRecord> {
+    let mut tokens = present.tokens.clone();
+    if present.feature_level < RESTORED_TOKENS_LEVEL {
+        return tokens;
+    }
+    for (id, token) in backup {
+        // The bootstrap token has the same id in each cluster, but may have another secret.
+        let known = tokens.entry(id).or_insert_with(|| token.clone());
+        if known.hash == token.hash && known.revoked_at_ms == 0 {
+            known.revoked_at_ms = token.revoked_at_ms;
+        }
+    }
+    tokens
 }
 
 /// Creates an application with the settings of the old one. It still has to be launched.

@@ -106,8 +106,15 @@ impl SparkBuilder {
     ///
     /// # Errors
     /// If `SPARK_HOME` is not set, the plug-in cannot be built, or the server is not ready within three minutes.
-    pub async fn start(mut self) -> Result<SparkServer> {
-        let home = PathBuf::from(required("SPARK_HOME")?);
+    pub async fn start(self) -> Result<SparkServer> {
+        self.start_in(required("SPARK_HOME")?.into()).await
+    }
+
+    /// Like [`Self::start`], with the Spark in the folder `home`. The plug-in is still built for that of `SPARK_HOME`.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_in(mut self, home: PathBuf) -> Result<SparkServer> {
         let dir = tempfile::tempdir()?;
         if self.has_plugin {
             let jar = build_plugin(dir.path())?.display().to_string();

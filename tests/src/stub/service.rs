@@ -220,11 +220,17 @@ impl SparkConnectService for Service {
         request: Request<AnalyzePlanRequest>,
     ) -> Result<Response<AnalyzePlanResponse>, Status> {
         let (request, caller) = split_request!(request);
+        let is_spark_3 = self.shared.with(|engine, _| engine.settings().is_spark_3);
+        let if_spark_4 = |id: String| if is_spark_3 { String::new() } else { id };
         match request.analyze {
             Some(Analyze::SparkVersion(_)) => {}
             Some(Analyze::IsLocal(_)) => {
                 self.needs_context()?;
-                return Ok(Response::new(AnalyzePlanResponse::default()));
+                // Libra's probes open no session here, so that tests can count sessions.
+                return Ok(Response::new(AnalyzePlanResponse {
+                    server_side_session_id: if_spark_4(request.session_id),
+                    ..AnalyzePlanResponse::default()
+                }));
             }
             None => return Err(Status::unimplemented("the stub does not analyse this")),
         }
@@ -236,7 +242,7 @@ impl SparkConnectService for Service {
         let version = analyze_plan_response::SparkVersion { version };
         Ok(Response::new(AnalyzePlanResponse {
             session_id: request.session_id,
-            server_side_session_id,
+            server_side_session_id: if_spark_4(server_side_session_id),
             result: Some(analyze_plan_response::Result::SparkVersion(version)),
         }))
     }

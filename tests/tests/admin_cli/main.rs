@@ -3,6 +3,7 @@
 //! **Invariant:** the tests run commands as processes, and check only exit code and output.
 
 mod cluster;
+mod doctor;
 mod errors;
 mod files;
 mod shown;

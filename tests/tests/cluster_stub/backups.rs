@@ -17,7 +17,7 @@ use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_no
 const CLIENTS: usize = 4;
 
 pub(super) async fn backup(cluster: &Cluster, via: u64) -> Result<Vec<u8>> {
-    let asked = BackupRequest {};
+    let asked = BackupRequest::default();
     let mut parts = cluster.admin(via).await?.backup(asked).await?.into_inner();
     let (mut file, mut whole) = (Vec::new(), None);
     while let Some(BackupResponse { part }) = parts.message().await? {

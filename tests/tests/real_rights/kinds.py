@@ -363,12 +363,24 @@ def lists(bob):
 def iceberg_schemas(bob):
     """What is wrong with the list of a schema, and with a table that changes its schema."""
     tables = [row.tableName for row in bob.sql("SHOW TABLES IN ice.sales").collect() if not row.isTemporary]
-    # Bob owns `parts`, because he has replaced it.
-    if tables != ["parts"]:
+    # Bob has replaced `parts`, but that does not make him its owner.
+    if tables:
         return f"Bob sees {tables}"
     USERS["admin"][0]("GRANT OWN ON ice.sales.orders TO bob")
     error = refusal(bob.sql, "ALTER TABLE ice.sales.orders RENAME TO ice.other.orders")
     return None if error and "ice.other" in error else f"Bob moves a table into another schema: {error}"
+
+
+def iceberg_owners():
+    """What is wrong with the owner of a table that an administrator replaces."""
+    admin, alice = USERS["admin"][0], USERS["alice"][0]
+    alice("CREATE TABLE ice.sales.Nightly (who STRING) USING iceberg")
+    admin("CREATE OR REPLACE TABLE ice.sales.Nightly (who STRING) USING iceberg")
+    admin("CREATE OR REPLACE TABLE ice.sales.Nightly USING iceberg AS SELECT (SELECT current_user()) AS who")
+    session("admin").sql("SELECT current_user() AS who").write.mode("overwrite").saveAsTable("ice.sales.Nightly")
+    owners = [row[0] for row in admin("SHOW GRANTS ON ice.sales.Nightly") if row[1:3] == ("OWN", "TABLE")]
+    rows = alice("SELECT * FROM ice.sales.Nightly")
+    return None if (owners, rows) == (["alice"], [("admins",)]) else f"replaced: {owners} own {rows}"
 
 
 def settings(bob):
@@ -399,7 +411,7 @@ def main():
         connect = USERS["bob"][1]
         wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
     else:
-        wrong.append(iceberg_schemas(bob))
+        wrong += [iceberg_schemas(bob), iceberg_owners()]
     wrong = [error for error in wrong if error]
     print("\n".join(wrong))
     print(f"{len(kinds)} kinds, {len(wrong)} wrong")

@@ -4,7 +4,9 @@ See `users.py` for the arguments. One more follows: the number of revocations un
 statements whose missing rights are reported.
 """
 
+import getpass
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -64,6 +66,9 @@ def grants():
     alice[1]("GRANT SELECT ON TABLE default.salaries TO `group analysts`")
     allowed("bob", select, [(2,)])
     shown = [
+        ("alice", "OWN", "TABLE", "spark_catalog.default.salaries"),
+        # Spark itself has created this schema.
+        (getpass.getuser(), "OWN", "SCHEMA", "spark_catalog.default"),
         ("alice", "CREATE", "SCHEMA", "spark_catalog.default"),
         ("group analysts", "SELECT", "TABLE", "spark_catalog.default.salaries"),
     ]
@@ -96,15 +101,118 @@ def dbt():
     (FOLDER / "dbt_project.yml").write_text("{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
     output = "{type: spark, method: session, host: none, schema: default}"
     (FOLDER / "profiles.yml").write_text(f"shop: {{target: test, outputs: {{test: {output}}}}}")
-    config = "{{ config(materialized='incremental', grants={'select': ['bob']}) }}"
-    (FOLDER / "models" / "totals.sql").write_text(f"{config} SELECT 1 AS n")
     alice = USERS["alice"][0]
-    alice("CREATE TABLE totals (n INT) USING parquet")
-    alice("GRANT SELECT ON totals TO carol")
+    models = {"totals": "bob", "plain": "analysts", "word": "GROUP analysts", "colon": "group:analysts"}
+    for model, name in models.items():
+        config = "{{ config(materialized='incremental', grants={'select': ['%s']}) }}" % name
+        (FOLDER / "models" / f"{model}.sql").write_text(f"{config} SELECT 1 AS n")
+        alice(f"CREATE TABLE {model} (n INT) USING parquet")
+        alice(f"GRANT SELECT ON {model} TO carol, bob, GROUP analysts")
     command = [Path(sys.executable).with_name("dbt"), "run", "--project-dir", FOLDER, "--profiles-dir", FOLDER]
     subprocess.run(command, env={**os.environ, "SPARK_REMOTE": remote("alice")}, check=True)
-    granted = [row[0] for row in alice("SHOW GRANTS ON totals") if row[2] == "TABLE"]
-    assert granted == ["bob"], granted
+    for model, name in models.items():
+        granted = [row[:2] for row in alice(f"SHOW GRANTS ON {model}") if row[2] == "TABLE"]
+        assert granted == [("alice", "OWN"), ("bob" if name == "bob" else "group analysts", "SELECT")], granted
+
+
+def fails(action, *words):
+    """Checks that an action fails with these words."""
+    try:
+        result = action()
+    except Exception as error:
+        said = " ".join(str(getattr(error, "output", None) or error).split())
+        assert all(word in said for word in words), f"{words}: {said}"
+        return said
+    raise AssertionError(f"no error with {words}: {result}")
+
+
+def a_revoke_that_takes_nothing_away_is_an_error():
+    admin = USERS["admin"][0]
+    admin("CREATE SCHEMA tpch")
+    admin("CREATE TABLE tpch.orders USING parquet AS SELECT 1 AS id")
+    assert admin("GRANT SELECT ON SCHEMA tpch TO GROUP analysts") == []
+    named = "SELECT ON SCHEMA spark_catalog.tpch TO group analysts"
+    for run in USERS["admin"]:
+        fails(lambda: run("REVOKE SELECT ON tpch.orders FROM bob"), "LIBRA_NOT_REVOKED", named)
+    fails(lambda: admin("REVOKE SELECT ON tpch.orders FROM GROUP analysts"), named)
+    fails(lambda: admin("REVOKE SELECT ON SCHEMA tpch FROM anlysts"), "no user `anlysts`")
+    fails(lambda: admin("REVOKE SELECT ON tpch.ordrs FROM alice"), "no table or view spark_catalog.tpch.ordrs")
+    of_bob = {"right": "SELECT", "object": "spark_catalog.tpch.orders", "to": "user:bob"}
+    fails(lambda: call("admin", "DELETE", "rights", of_bob), "not-revoked", named)
+    fails(lambda: shell("libra admin rights revoke SELECT tpch.orders --from bob 2>&1"), named)
+    # dbt revokes a grant that exists, whatever else gives the right.
+    admin("GRANT SELECT ON tpch.orders TO bob")
+    [(warning,)] = admin("revoke SELECT on tpch.orders from `bob`")
+    assert named in warning, warning
+    assert "nothing to revoke" in admin("REVOKE SELECT ON tpch.orders FROM alice")[0][0]
+    # The name is only known as that of a group.
+    assert admin("REVOKE SELECT ON SCHEMA tpch FROM analysts") == []
+    refused("bob", "SELECT * FROM tpch.orders")
+
+
+def own_cannot_be_revoked_from_a_creator():
+    fails(lambda: USERS["admin"][0]("REVOKE OWN ON salaries FROM alice"), "alice has created")
+    fails(lambda: USERS["admin"][0]("REVOKE SELECT ON salaries FROM alice"), "alice is the owner")
+    fails(lambda: shell("libra admin rights revoke OWN default.salaries --from alice 2>&1"), "alice has created")
+    assert USERS["admin"][0]("SHOW GRANTS ON SCHEMA tpch") == [("admins", "OWN", "SCHEMA", "spark_catalog.tpch")]
+
+
+def names_of_groups_and_unknown_names():
+    admin = USERS["admin"][0]
+    for run, name in zip(USERS["admin"], ["analysts", "GROUP analysts", "group:analysts"]):
+        assert run(f"grant select on tpch.orders to `{name}`") == []
+        assert USERS["bob"][0]("SELECT * FROM tpch.orders") == [(1,)]
+        assert run(f"revoke select on tpch.orders from `{name}`") == []
+        assert call("admin", "GET", "rights?object=spark_catalog.tpch.orders")["grants"] == []
+    for run in USERS["admin"]:
+        said = " ".join(row[0] for row in run("GRANT SELECT ON tpch.ordrs TO alcie"))
+        assert "no user `alcie`" in said and "no table or view spark_catalog.tpch.ordrs" in said, said
+    assert "only a group of that name" in admin("GRANT SELECT ON tpch.orders TO USER analysts")[0][0]
+    assert "no user `alcie`" in shell("libra admin rights list")
+    assert "no SCHEMA spark_catalog.tcph" in shell("libra admin rights grant SELECT SCHEMA tcph --to analysts")
+    granted = call("admin", "POST", "rights", {"right": "SELECT", "object": "no.such.table", "to": "analysts"})
+    assert granted["to"] == "group:analysts" and "no.such.table" in granted["warnings"][0], granted
+
+
+def who_replaces_a_table_does_not_change_its_owner():
+    admin, alice = USERS["admin"][0], USERS["alice"][0]
+    alice("CREATE TABLE nightly USING parquet AS SELECT 'old' AS who")
+    alice("CREATE VIEW latest AS SELECT 'old' AS who")
+    alice("GRANT SELECT ON nightly TO analysts")
+    shown = {name: alice(f"SHOW GRANTS ON {name}") for name in ("nightly", "latest")}
+    session("admin").sql("SELECT current_user() AS who").write.mode("overwrite").saveAsTable("nightly")
+    admin("CREATE OR REPLACE VIEW latest AS SELECT current_user() AS who")
+    assert alice("SELECT * FROM nightly") == USERS["bob"][0]("SELECT * FROM nightly") == [("admins",)]
+    assert alice("SELECT * FROM latest") == [("alice",)]
+    assert {name: alice(f"SHOW GRANTS ON {name}") for name in shown} == shown
+    script = "BEGIN CREATE OR REPLACE VIEW latest AS SELECT 1 AS n; SELECT current_user(); END"
+    assert admin(script) == [("admins",)]
+    assert alice("SHOW GRANTS ON latest") == shown["latest"]
+
+
+def a_refusal_names_the_grant_and_is_collected():
+    alice = USERS["alice"][0]
+    file = FOLDER / "it's.csv"
+    file.write_text("1")
+    spark = session("alice")
+    attempts = [
+        (lambda: alice("create schema shop"), "may not create schemas in the catalog spark_catalog"),
+        (lambda: alice(f"SELECT * FROM csv.`{file}`"), f"may not read or write the files at file:{file}"),
+        (lambda: spark.table("tpch.orders").schema, "may not read spark_catalog.tpch.orders. Ask the owner admins"),
+    ]
+    refusals = [fails(action, sentence) for action, sentence in attempts]
+    missing = shell("libra admin rights missing")
+    for right in ("CREATE 'CATALOG spark_catalog'", "PATH 'PATH file:", "SELECT spark_catalog.tpch.orders"):
+        assert any(right in line and line.endswith("--to alice") for line in missing.splitlines()), missing
+    for (action, _), refusal in zip(attempts, refusals):
+        grant = re.search("to run: (GRANT .*? TO alice)", refusal).group(1)
+        assert USERS["admin"][0](grant) == []
+        action()
+    assert "alice" not in shell("libra admin rights missing")
+    # A view of files still runs with the rights of its owner.
+    USERS["admin"][0](f"CREATE VIEW of_file AS SELECT * FROM csv.`{file}`")
+    USERS["admin"][0]("GRANT SELECT ON of_file TO bob")
+    assert USERS["bob"][0]("SELECT * FROM of_file") == [("1",)]
 
 
 def views():
@@ -228,19 +336,17 @@ def report():
     # Nobody reads this table: with a file for each round, each read would take longer.
     alice("CREATE TABLE visits (name STRING) USING parquet")
     path = {row[0]: row[1] for row in alice("DESCRIBE TABLE EXTENDED teams")}["Location"]
+    # Some refusals so far were right. Only what is reported from now on is granted.
+    earlier = set(shell("libra admin rights missing").splitlines())
     call("admin", "PATCH", "settings", {"rights": "report"})
     errors = mixed_load(path)
     assert not errors, errors[:3]
     refused("reader", "INSERT INTO salaries VALUES ('bob', 1)")
-    expected = {"SELECT", "MODIFY", "CREATE", "PATH", "CODE"}
-    deadline = time.monotonic() + RECORDED_WITHIN
-    missing = []
-    while {it["right"] for it in missing} != expected:
-        assert time.monotonic() < deadline, missing
-        missing = call("admin", "GET", "rights?missing=true")["grants"]
-        time.sleep(0.2)
-    shell(shell("libra admin rights missing"))
-    assert not call("admin", "GET", "rights?missing=true")["grants"]
+    missing = set(shell("libra admin rights missing").splitlines()) - earlier
+    assert {line.split()[4] for line in missing} == {"SELECT", "MODIFY", "CREATE", "PATH", "CODE"}, missing
+    # Bob was refused this one before.
+    shell("\n".join(missing | {it for it in earlier if "SELECT spark_catalog.default.salaries" in it}))
+    assert set(shell("libra admin rights missing").splitlines()) <= earlier
     call("admin", "PATCH", "settings", {"rights": "on"})
     errors = mixed_load(path)
     assert not errors, errors[:3]
@@ -255,6 +361,7 @@ def reader():
     refused("reader", "INSERT INTO hidden VALUES (1)")
     refused("reader", "DROP TABLE hidden")
     USERS["bob"][0]("DROP TABLE hidden")
+    call("admin", "PATCH", "settings", {"rights": "on"})
 
 
 def bob_does_not_change_the_answers_of_others():
@@ -290,7 +397,15 @@ def bob_does_not_change_the_answers_of_others():
 def main():
     bob_does_not_change_the_answers_of_others()
     # dbt takes long to start.
-    for part in (grants, lists, *([dbt] if REPEATS > 5 else []), views, revokes, search, report, reader):
+    parts = [grants, lists, *([dbt] if REPEATS > 5 else []), views, revokes, search]
+    parts += [
+        a_revoke_that_takes_nothing_away_is_an_error,
+        own_cannot_be_revoked_from_a_creator,
+        names_of_groups_and_unknown_names,
+        who_replaces_a_table_does_not_change_its_owner,
+        a_refusal_names_the_grant_and_is_collected,
+    ]
+    for part in (*parts, report, reader):
         part()
         print(f"{part.__name__} done", flush=True)
 

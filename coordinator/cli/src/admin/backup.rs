@@ -43,6 +43,9 @@ pub(super) struct BackupArguments {
     /// Replaces an existing file.
     #[arg(long)]
     force: bool,
+    /// Leaves the tokens out. Otherwise the file has their hashes, users and groups, but no secrets.
+    #[arg(long)]
+    without_tokens: bool,
 }
 
 #[derive(Debug, Args)]
@@ -55,6 +58,9 @@ pub(super) struct RestoreArguments {
     /// Only shows what the backup contains, and changes nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Leaves the backup's tokens out, so that all users need new ones.
+    #[arg(long)]
+    without_tokens: bool,
     #[command(flatten)]
     sure: SureArguments,
 }
@@ -65,14 +71,20 @@ pub(super) async fn backup(
     sink: &Sink,
     arguments: BackupArguments,
 ) -> Result<(), AdminError> {
-    let BackupArguments { file: path, force } = arguments;
+    let BackupArguments {
+        file: path,
+        force,
+        without_tokens,
+    } = arguments;
     // Checked first, because a backup of a large registry takes a while.
     if !force && path.exists() {
         return Err(AdminError::Exists { path });
     }
     let mut temporary = temporary_file_for(&path)?;
     let open = async |admin: &mut Stub, request| admin.backup(request).await;
-    let stream = client.open(BACKUP_ACTION, BackupRequest {}, open).await?;
+    let stream = client
+        .open(BACKUP_ACTION, BackupRequest { without_tokens }, open)
+        .await?;
     let done = receive(client, stream, &mut temporary, &path).await?;
     let summary = check(temporary.path(), &path)?;
     if (summary.bytes, summary.trailer.records) != (done.bytes, done.records) {
@@ -185,6 +197,7 @@ pub(super) async fn restore(
         let start = RestoreStart {
             other_cluster,
             dry_run,
+            without_tokens: arguments.without_tokens,
         };
         let response = send(client, start, &arguments.file).await?;
         Ok::<_, AdminError>(RestoreView { dry_run, response })
@@ -247,7 +260,7 @@ impl RestoreView {
         let response = &self.response;
         let backup = response.info.clone().unwrap_or_default();
         format!(
-            "The backup is of cluster {}, taken {}: {} sessions, {} statements, {} pools. {} \
+            "The backup is of cluster {}, taken {}: {} sessions, {} statements, {} pools, {} tokens. {} \
              sessions are reopened with new Spark sessions; {} statements had not ended and fail \
              with LIBRA_OUTCOME_UNKNOWN; the rows of {} results are lost.",
             backup.cluster_name,
@@ -255,6 +268,7 @@ impl RestoreView {
             response.sessions,
             response.statements,
             response.pools,
+            response.tokens,
             response.sessions_reopened,
             response.outcomes_unknown,
             response.results_lost
@@ -262,9 +276,10 @@ impl RestoreView {
     }
 }
 
-fn facts_of(backup: &BackupHeader, [sessions, statements, pools]: [u64; 3]) -> Fields {
+fn facts_of(backup: &BackupHeader, [sessions, statements, pools, tokens]: [u64; 4]) -> Fields {
     let by = format!("node {}, libra {}", backup.node_id, backup.version);
-    let holds = format!("{sessions} sessions, {statements} statements, {pools} pools");
+    let holds =
+        format!("{sessions} sessions, {statements} statements, {pools} pools, {tokens} tokens");
     vec![
         ("cluster", Cell::text(&backup.cluster_name)),
         ("taken", Cell::text(or_empty(rfc3339(backup.taken_at_ms)))),
@@ -283,7 +298,7 @@ impl Printable for BackupView {
         ];
         facts.extend(facts_of(
             &self.backup,
-            [done.sessions, done.statements, done.pools],
+            [done.sessions, done.statements, done.pools, done.tokens],
         ));
         Page::default().facts(facts)
     }
@@ -292,19 +307,40 @@ impl Printable for BackupView {
 impl Printable for RestoreView {
     fn page(&self, _now: DateTime<Utc>) -> Page {
         let response = &self.response;
-        let counts = [response.sessions, response.statements, response.pools];
+        let tokens = response.tokens + response.tokens_left_out;
+        let counts = [
+            response.sessions,
+            response.statements,
+            response.pools,
+            tokens,
+        ];
         let mut facts = facts_of(&response.info.clone().unwrap_or_default(), counts);
         facts.extend([
             ("sessions reopened", Cell::text(response.sessions_reopened)),
             ("outcomes unknown", Cell::text(response.outcomes_unknown)),
             ("results lost", Cell::text(response.results_lost)),
         ]);
+        facts.push(("tokens restored", Cell::text(response.tokens)));
         let outcome = match (self.dry_run, response.index) {
             (true, _) => "Nothing was changed.".to_owned(),
             (false, 0) => "Restored.".to_owned(),
             (false, index) => format!("Restored at log index {index}."),
         };
-        Page::default().facts(facts).line(outcome)
+        let page = Page::default().facts(facts).line(outcome);
+        if self.dry_run {
+            return page;
+        }
+        let page = page.line(match response.tokens {
+            0 => "No tokens were restored: users who logged in with a token need a new one.",
+            _ => "Tokens that were revoked after the backup are valid again: see libra admin tokens list.",
+        });
+        if response.ends_own_token {
+            return page.line(
+                "The token of this command is no longer valid. Use an administrator's token of the old cluster, or \
+                 create the empty file new-admin-token in a node's data directory: Libra writes a new token into it.",
+            );
+        }
+        page
     }
 }
 

@@ -1,5 +1,7 @@
 //! `libra admin rights …`.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{ChangeGrantsRequest, Grant, ListGrantsRequest, ListGrantsResponse};
@@ -26,7 +28,8 @@ pub(super) enum RightsCommand {
     },
     /// Prints the commands that grant the rights which statements lacked.
     ///
-    /// Libra records these rights while the setting `rights` is `report`.
+    /// Libra records these rights while the setting `rights` is `report` or `on`. So the list also has the rights
+    /// of attempts that were refused for good reasons: read it before you run the commands.
     Missing,
     /// Grants rights.
     #[command(after_help = EXAMPLES)]
@@ -38,6 +41,8 @@ pub(super) enum RightsCommand {
         to: Vec<String>,
     },
     /// Revokes rights. Statements that are submitted afterwards do not have them.
+    ///
+    /// If there is no such grant, but another one gives the right, the command fails and names that grant.
     Revoke {
         #[command(flatten)]
         what: ObjectArguments,
@@ -108,7 +113,22 @@ pub(super) async fn rights(
         (true, true) => "revoked",
         (false, _) => "nothing to change",
     };
-    sink.show(&Change::new(done, response.changed, ()))
+    let warnings = response.warnings;
+    sink.show(&Change::new(done, response.changed, Warnings { warnings }))
+}
+
+/// What may differ from the intention of a grant or a revocation.
+#[derive(Debug, Serialize)]
+struct Warnings {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+impl Printable for Warnings {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        let add = |page: Page, warning| page.line(format!("Warning: {warning}"));
+        self.warnings.iter().fold(Page::default(), add)
+    }
 }
 
 /// Rights that nobody has granted yet.
@@ -158,7 +178,11 @@ impl Printable for ListGrantsResponse {
                 ("BY", Cell::text(&grant.by).optional()),
             ]
         };
-        Page::default().grid("no grants", self.grants.iter().map(row))
+        let page = Page::default().grid("no grants", self.grants.iter().map(row));
+        let warnings = self.grants.iter().map(|grant| &grant.warning);
+        let warnings: BTreeSet<_> = warnings.filter(|it| !it.is_empty()).collect();
+        let add = |page: Page, warning| page.line(format!("Warning: {warning}."));
+        warnings.into_iter().fold(page, add)
     }
 }
 

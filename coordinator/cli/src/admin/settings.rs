@@ -118,7 +118,7 @@ fn pairs(words: &[String]) -> Result<Vec<SettingChange>, AdminError> {
 impl Printable for ListSettingsResponse {
     fn page(&self, _now: DateTime<Utc>) -> Page {
         let row = |setting: &Setting| {
-            let differs = setting.file != setting.value;
+            let differs = setting.differs_from_file();
             let tone = if differs { Tone::Warn } else { Tone::Plain };
             vec![
                 ("SETTING", Cell::key(&setting.name)),

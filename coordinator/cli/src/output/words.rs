@@ -63,6 +63,9 @@ pub(crate) fn json_name(value: impl Serialize) -> String {
 /// `table a.b.c, in use by job-7`.
 pub(crate) fn waits_for(waiting_for: &WaitingFor) -> String {
     let reason = json_name(waiting_for.reason);
+    if let Some(message) = &waiting_for.message {
+        return format!("{reason}: {message}");
+    }
     let jobs = waiting_for.job_ids.join(", ");
     match &waiting_for.table {
         Some(table) if jobs.is_empty() => format!("{reason} {table}"),

@@ -323,7 +323,19 @@ async fn wait_for_end(
     mut statement: Statement,
 ) -> Result<Statement, SqlError> {
     let progress = Progress::new();
+    let mut has_warned = false;
     while !statement.state.has_ended() {
+        // Without a terminal there is no progress line, and this wait lasts until an operator acts.
+        let defect = statement
+            .waiting_for
+            .as_ref()
+            .and_then(|it| it.message.as_ref());
+        if let Some(defect) = defect.filter(|_| !has_warned) {
+            has_warned = true;
+            progress
+                .bar
+                .suspend(|| tell(&format!("{job} waits. {defect}")));
+        }
         let others = if progress.is_visible() && statement.state == StatementState::Queued {
             client.running_summary().await
         } else {
@@ -431,6 +443,7 @@ mod tests {
         assert_eq!(progress_text(&statement, None), "job-0 queued");
         statement.waiting_for = Some(WaitingFor {
             reason: WaitReason::Slot,
+            message: None,
             ahead: 3,
             table: None,
             job_ids: Vec::new(),
@@ -442,6 +455,7 @@ mod tests {
         statement.state = StatementState::Running;
         statement.waiting_for = Some(WaitingFor {
             reason: WaitReason::SparkBusy,
+            message: None,
             ahead: 2,
             table: None,
             job_ids: vec!["job-4".to_owned(), "job-7".to_owned()],
@@ -463,6 +477,7 @@ mod tests {
         statement.reconnecting = None;
         statement.waiting_for = Some(WaitingFor {
             reason: WaitReason::Table,
+            message: None,
             ahead: 1,
             table: Some("spark_catalog.default.t".to_owned()),
             job_ids: vec!["job-7".to_owned()],

@@ -111,11 +111,14 @@ pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
     usual.session.default = own.usual_default_session();
     let view = |setting: &Setting| {
         let key = Key::find(setting.name);
+        let (default_value, own_value) = ((setting.read)(&usual), (setting.read)(own));
+        let is_given = key.is_some_and(|key| own.given.contains(key.path));
+        let is_set = is_given || own_value != default_value;
         SettingView {
             name: setting.name.to_owned(),
             value: (setting.read)(effective),
-            default_value: (setting.read)(&usual),
-            file: (setting.read)(own),
+            default_value,
+            file: if is_set { own_value } else { String::new() },
             description: key.map_or("", |key| key.doc).to_owned(),
             allowed: key.map(Key::allowed).unwrap_or_default(),
         }
@@ -123,10 +126,10 @@ pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
     SETTINGS.iter().map(view).collect()
 }
 
-/// The settings whose value in this node's file differs from the value in use.
+/// The settings that this node's file sets to another value than the one in use.
 pub fn differing(effective: &Config, own: &Config) -> Vec<SettingView> {
     let mut views = views(effective, own);
-    views.retain(|view| view.value != view.file);
+    views.retain(SettingView::differs_from_file);
     views
 }
 

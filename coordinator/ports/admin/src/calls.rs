@@ -167,8 +167,7 @@ calls! {
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let call = self.call("Admin/backup", RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
-        let BackupRequest {} = request.into_inner();
-        let parts = call.run(false, self.backup(call.caller())).await?;
+        let parts = call.run(false, self.backup(call.caller(), request.into_inner())).await?;
         Ok(Response::new(call.stream(parts)))
     }
 

@@ -552,8 +552,11 @@ impl AdminService {
             true => GrantChange::Revoke,
             false => GrantChange::Grant,
         };
-        let changed = self.service.change_rights(caller, grants, change).await?;
-        Ok(ChangeGrantsResponse { changed })
+        let outcome = self.service.change_rights(caller, grants, change).await?;
+        Ok(ChangeGrantsResponse {
+            changed: outcome.changed,
+            warnings: outcome.warnings,
+        })
     }
 
     pub(super) async fn list_settings(
@@ -606,9 +609,10 @@ impl AdminService {
     pub(super) async fn backup(
         &self,
         caller: &Caller,
+        request: BackupRequest,
     ) -> Result<impl Stream<Item = Result<BackupResponse, ServiceError>> + Send + use<>, Failure>
     {
-        let parts = self.service.backup(caller).await?;
+        let parts = self.service.backup(caller, request).await?;
         Ok(parts.map(|part| part.map(|part| BackupResponse { part: Some(part) })))
     }
 

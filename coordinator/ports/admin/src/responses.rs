@@ -4,10 +4,12 @@ use libra_proto::admin::{
     CancelledStatement, Grant, Pool, SchedulingMode, Session, SessionReset, Statement,
     StatementError, StatementResult, StatementState, Token,
 };
-use libra_proto::registry::{self, GrantRecord, ResultManifest};
+use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
-use libra_service::{CancelOutcome, PoolSnapshot, Service, SessionSnapshot, StatementSnapshot};
+use libra_service::{
+    CancelOutcome, ListedGrant, PoolSnapshot, Service, SessionSnapshot, StatementSnapshot,
+};
 
 /// In lists, a statement's text is cut after this many characters.
 const MAX_LISTED_CODE_CHARS: usize = 200;
@@ -57,7 +59,7 @@ fn error(error: &registry::StatementError) -> StatementError {
     }
 }
 
-pub(super) fn grant(record: GrantRecord) -> Grant {
+pub(super) fn grant(ListedGrant { record, warning }: ListedGrant) -> Grant {
     let grant = record.grant.unwrap_or_default();
     Grant {
         right: grant.right().label().to_owned(),
@@ -65,6 +67,7 @@ pub(super) fn grant(record: GrantRecord) -> Grant {
         to: grant.to,
         at_ms: record.at_ms,
         by: record.by,
+        warning: warning.unwrap_or_default(),
     }
 }
 

@@ -113,6 +113,8 @@ pub struct Settings {
     pub operations: Option<Value>,
     /// Whether the SparkContext has stopped although the process is still listening.
     pub context_stopped: bool,
+    /// Whether the server answers as Spark 3.5 does: without the server-side ids of its sessions.
+    pub is_spark_3: bool,
     /// Names of the initial tables.
     pub tables: Vec<String>,
 }
@@ -149,6 +151,7 @@ impl Default for Settings {
             plans: json!({"plans": [[]], "stages": []}),
             operations: None,
             context_stopped: false,
+            is_spark_3: false,
             tables: vec!["mydata".into(), "large_table".into()],
         }
     }

@@ -145,7 +145,7 @@ async fn with_history(stub: &StubProcess, options: &Options, statements: u64) ->
 }
 
 async fn backup(admin: &mut AdminClient<Channel>) -> Result<Vec<u8>> {
-    let mut parts = admin.backup(BackupRequest {}).await?.into_inner();
+    let mut parts = admin.backup(BackupRequest::default()).await?.into_inner();
     let mut file = Vec::new();
     while let Some(response) = parts.message().await? {
         if let Some(backup_response::Part::Data(data)) = response.part {

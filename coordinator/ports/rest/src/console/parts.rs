@@ -94,6 +94,9 @@ pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         WaitReason::PoolLimit => "its pool runs as many statements as it may",
         WaitReason::PoolPaused => "an administrator has paused its pool",
         WaitReason::SessionStarting => "its session is starting",
+        WaitReason::SparkUnreachable if !waiting_for.message.is_empty() => {
+            return Some(waiting_for.message.clone().into());
+        }
         WaitReason::SparkUnreachable => "Spark does not answer; Libra goes on trying",
     };
     Some(why.into())

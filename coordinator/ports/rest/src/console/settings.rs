@@ -45,7 +45,7 @@ fn row(setting: &Setting, may_change: bool) -> Markup {
                     @if may_change { "Allowed: " (setting.allowed) "." }
                     @if is_fixed(name) { "Stays as it was when the cluster was made." }
                 }
-                @if setting.file != setting.value {
+                @if setting.differs_from_file() {
                     p.differs { "The file of this node says " (setting.file) "." }
                 }
             }

@@ -3,11 +3,11 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::StatusCode;
-use libra_api::{Grant, GrantList, RightRequest};
+use http::{HeaderValue, StatusCode};
+use libra_api::{Grant, GrantList, Granted, RightRequest};
 use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
-use libra_service::{GrantFilter, parse_grant};
+use libra_service::{GrantFilter, GrantOutcome, parse_grant};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -15,6 +15,8 @@ use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
+
+const MAX_WARNING_CHARS: usize = 1_000;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list, grant, revoke))
@@ -28,8 +30,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
             "Only the rights on this object, also those on the schema, catalog or folder that contains it"),
         ("missing" = Option<bool>, Query, description =
-            "List the rights that statements lacked while `rights` was `report`, and that nobody has granted \
-             since"),
+            "List the rights that statements lacked while `rights` was `report` or `on`, and that nobody has \
+             granted since"),
         ("stale" = Option<bool>, Query, description =
             "Answer from this node's own data, which may be out of date"),
     ),
@@ -51,7 +53,10 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
         object: object.as_deref().map(|it| (it, Naming::Full)),
     };
     let grants = api.service().grants(&caller, filter).await?;
-    let grants = grants.iter().map(Grant::from).collect();
+    let grants = grants.into_iter();
+    let grants = grants
+        .map(|it| Grant::new(&it.record, it.warning))
+        .collect();
     let response = Json(GrantList { grants }).into_response();
     Ok(mark_if_stale(&api, stale, response))
 }
@@ -59,14 +64,21 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 /// Grants a right. Statements that are submitted after the answer have it.
 #[utoipa::path(post, path = "/api/v1/rights", operation_id = "grantRight", tag = "rights",
     request_body = RightRequest,
-    responses((status = 201, description = "Granted, now or earlier", body = RightRequest)))]
+    responses((status = 201, description = "Granted, now or earlier", body = Granted)))]
 pub(crate) async fn grant(
     State(api): State<Api>,
     head: Head,
     body: JsonBody<RightRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let granted = change(&api, &head, body.value, GrantChange::Grant).await?;
+    let mut outcome = change(&api, &head, body.value, GrantChange::Grant).await?;
+    let grant = outcome.grants.pop().unwrap_or_default();
+    let granted = Granted {
+        right: grant.right().label().to_owned(),
+        object: grant.full_name(),
+        to: grant.principal(),
+        warnings: outcome.warnings,
+    };
     Ok((StatusCode::CREATED, Json(granted)).into_response())
 }
 
@@ -80,12 +92,16 @@ pub(crate) async fn grant(
         ("to" = Option<String>, Query, example = "user:bob", description = "As in the body"),
     ),
     request_body = Option<RightRequest>,
-    responses((status = 204, description = "Revoked, or never granted")))]
+    responses(
+        (status = 204, description = "Revoked, or nothing gave the right",
+            headers(("Libra-Warning" = String, description = "Says so if there was no such grant, or if the right stays"))),
+        (status = 409, description = "There is no such grant. The error names what still gives the right, or the unknown name"),
+    ))]
 pub(crate) async fn revoke(
     State(api): State<Api>,
     head: Head,
     OptionalJsonBody(body): OptionalJsonBody<RightRequest>,
-) -> Result<StatusCode, Problem> {
+) -> Result<Response, Problem> {
     let mut query = head.query(&["right", "object", "to"]);
     let mut value = |name, in_body| query.parsed(name, "a text").unwrap_or(in_body);
     let request = RightRequest {
@@ -94,26 +110,27 @@ pub(crate) async fn revoke(
         to: value("to", body.value.to),
     };
     query.finish()?;
-    change(&api, &head, request, GrantChange::Revoke).await?;
-    Ok(StatusCode::NO_CONTENT)
+    let outcome = change(&api, &head, request, GrantChange::Revoke).await?;
+    let mut response = StatusCode::NO_CONTENT.into_response();
+    for warning in outcome.warnings {
+        // A header can have only visible ASCII, and proxies limit its length.
+        let letters = warning.chars().take(MAX_WARNING_CHARS);
+        let visible = letters.map(|it| if (' '..='~').contains(&it) { it } else { '?' });
+        if let Ok(value) = HeaderValue::from_str(&visible.collect::<String>()) {
+            response.headers_mut().append("libra-warning", value);
+        }
+    }
+    Ok(response)
 }
 
-/// Returns the right as Libra has read it.
 async fn change(
     api: &Api,
     head: &Head,
     request: RightRequest,
     change: GrantChange,
-) -> Result<RightRequest, Problem> {
+) -> Result<GrantOutcome, Problem> {
     let grant = parse_grant(&request.right, &request.object, &request.to, Naming::Full)?;
-    let parsed = RightRequest {
-        right: grant.right().label().to_owned(),
-        object: grant.full_name(),
-        to: grant.principal(),
-    };
     let caller = head.caller(api);
-    api.service()
-        .change_rights(&caller, vec![grant], change)
-        .await?;
-    Ok(parsed)
+    let changing = api.service().change_rights(&caller, vec![grant], change);
+    Ok(changing.await?)
 }

@@ -144,9 +144,22 @@ fn task_reaper(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings
 }
 
 fn reachability(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let mut defects: BTreeMap<(&str, &str), Vec<u64>> = BTreeMap::new();
+    for (node, it) in by_node.iter().filter(|(_, it)| !it.problem.is_empty()) {
+        let defect = (it.problem.as_str(), it.cure.as_str());
+        defects.entry(defect).or_default().push(*node);
+    }
+    for ((problem, cure), nodes) in defects {
+        let who = match nodes.len() == by_node.len() {
+            true => "Libra".to_owned(),
+            false => format!("node {}", listed(nodes)),
+        };
+        let what = format!("{who} cannot use {name}: {problem}");
+        findings.add(Check::Spark, Severity::Problem, None, what, cure);
+    }
     let unreachable_from = by_node
         .iter()
-        .filter(|(_, it)| it.reachable() == Reachable::No);
+        .filter(|(_, it)| it.reachable() == Reachable::No && it.problem.is_empty());
     let unreachable_from: Vec<u64> = unreachable_from.map(|(node, _)| *node).collect();
     if unreachable_from.is_empty() {
         return;

@@ -34,6 +34,10 @@ final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
   private static final String GRANT_REQUESTS = "libra.grant-requests";
   /** Set: the end of such a request. */
   private static final String GRANT_ANSWER = "libra.grant-answer";
+  /** Read: see {@link CatalogObject}. A table, schema or catalog follows, as JSON. */
+  private static final String OBJECT = "libra.object/";
+  /** Read: {@link Operations#takeMissing}. */
+  private static final String MISSING_RIGHTS = "libra.missing-rights";
   /** Read: {@link SessionStates#changes}. Set: {@link SessionStates#open}. */
   private static final String SESSION = "libra.session";
   /** Set: see {@link StateOfLibra}. */
@@ -75,6 +79,8 @@ final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
     } catch (IOException | RuntimeException error) {
       LOG.error("cannot answer Libra", error);
       call.close(Status.INTERNAL.withDescription(error.toString()), new Metadata());
+    } catch (LinkageError error) {
+      Errors.closeAsUnfit(call, error);
     }
   }
 
@@ -91,6 +97,12 @@ final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
     }
     if (key.equals(GRANT_REQUESTS)) {
       return GrantRequest.next();
+    }
+    if (key.startsWith(OBJECT)) {
+      return CatalogObject.describe(JSON.readTree(key.substring(OBJECT.length())));
+    }
+    if (key.equals(MISSING_RIGHTS)) {
+      return Operations.takeMissing();
     }
     if (key.startsWith(PROFILE)) {
       return Profiles.of(key.substring(PROFILE.length()), context);

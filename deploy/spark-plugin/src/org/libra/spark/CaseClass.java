@@ -5,12 +5,25 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.Arrays;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import scala.Product;
 
 /** Creates instances of Spark's case classes. Later versions of Spark add fields to them. */
 final class CaseClass {
   private CaseClass() {}
+
+  /** A copy of an instance, with another value in one field. */
+  @SuppressWarnings("unchecked")
+  static <T extends Product> T copy(T original, String field, Object value) {
+    Map<String, Object> fields = new HashMap<>();
+    for (int i = 0; i < original.productArity(); i++) {
+      fields.put(original.productElementName(i), original.productElement(i));
+    }
+    fields.put(field, value);
+    return create((Class<T>) original.getClass(), fields);
+  }
 
   /** Creates an instance with these fields. All others get their default values. */
   static <T> T create(Class<T> type, Map<String, Object> fields) {

@@ -2,9 +2,13 @@ package org.libra.spark;
 
 import org.apache.spark.QueryContext;
 import org.apache.spark.SparkException;
+import org.apache.spark.package$;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.google_protos.rpc.Code;
 import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
 import org.sparkproject.connect.google_protos.rpc.Status;
+import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.StatusRuntimeException;
 import org.sparkproject.connect.grpc.protobuf.StatusProto;
@@ -14,6 +18,8 @@ import scala.collection.immutable.Map$;
 
 /** Errors of this plug-in that clients get as they get Spark's own. */
 final class Errors {
+  private static final Logger LOG = LoggerFactory.getLogger(Errors.class);
+
   private static final class WithState extends SparkException {
     private static final long serialVersionUID = 1;
     private final String sqlState;
@@ -54,6 +60,14 @@ final class Errors {
             .build();
     StatusRuntimeException error = StatusProto.toStatusRuntimeException(status);
     call.close(error.getStatus(), error.getTrailers());
+  }
+
+  /** Ends a call because this Spark lacks a class or method that the plug-in was compiled with. Libra knows the text. */
+  static void closeAsUnfit(ServerCall<?, ?> call, LinkageError error) {
+    String spark = "Spark " + package$.MODULE$.SPARK_VERSION();
+    String message = "Libra's plug-in was built for another release than " + spark + " (" + error + ")";
+    LOG.error(message, error);
+    call.close(org.sparkproject.connect.grpc.Status.FAILED_PRECONDITION.withDescription(message), new Metadata());
   }
 
   /** Throws any exception as it is. */

@@ -3,7 +3,9 @@ package org.libra.spark;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -25,12 +27,14 @@ final class GrantRequest {
   private static final long REPEAT_AFTER_MS = 3_000;
   /** A new leader of Libra needs some seconds. */
   private static final long ANSWER_WITHIN_S = 30;
+  /** An SQLSTATE. */
+  private static final String INVALID_GRANT_OPERATION = "0LP01";
 
   /** The requests without an answer by id, the oldest first. The lock of this class guards them. */
   private static final Map<String, GrantRequest> OPEN = new LinkedHashMap<>();
 
   private final String json;
-  private final CompletableFuture<String> answer = new CompletableFuture<>();
+  private final CompletableFuture<JsonNode> answer = new CompletableFuture<>();
   /** A time of {@link System#nanoTime}. */
   private long nextAt = System.nanoTime();
 
@@ -41,9 +45,10 @@ final class GrantRequest {
   /**
    * Sends a request, and waits until Libra has committed it.
    *
+   * @return Libra's warnings
    * @throws IllegalStateException if Libra refuses it, or does not answer
    */
-  static void send(ObjectNode changes) throws InterruptedException {
+  static List<String> send(ObjectNode changes) throws InterruptedException {
     String id = UUID.randomUUID().toString();
     GrantRequest request = new GrantRequest(changes.put("id", id).toString());
     synchronized (GrantRequest.class) {
@@ -51,10 +56,17 @@ final class GrantRequest {
       GrantRequest.class.notify();
     }
     try {
-      String error = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
+      JsonNode answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
+      String error = answer.path("error").asText();
+      if (answer.path("isNotRevoked").asBoolean()) {
+        throw Errors.of("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
+      }
       if (!error.isEmpty()) {
         throw new IllegalStateException(error);
       }
+      List<String> warnings = new ArrayList<>();
+      answer.path("warnings").forEach(warning -> warnings.add(warning.asText()));
+      return warnings;
     } catch (TimeoutException | ExecutionException late) {
       throw new IllegalStateException("Libra has not confirmed it in time; run it again", late);
     } finally {
@@ -87,7 +99,7 @@ final class GrantRequest {
   static synchronized String answer(JsonNode json) {
     GrantRequest request = OPEN.get(json.path("id").asText());
     if (request != null) {
-      request.answer.complete(json.path("error").asText());
+      request.answer.complete(json);
     }
     return JSON.nullNode().toString();
   }

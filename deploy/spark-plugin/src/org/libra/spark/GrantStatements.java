@@ -2,8 +2,10 @@ package org.libra.spark;
 
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.Row;
@@ -22,8 +24,8 @@ import scala.collection.immutable.Map$;
  * Adds these statements to Spark's SQL. The answer to the last one has the columns that dbt expects.
  *
  * <pre>
- * GRANT right [, …] [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object] TO [GROUP] name [, …]
- * REVOKE right [, …] [ON …] FROM [GROUP] name [, …]
+ * GRANT right [, …] [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object] TO [GROUP | USER] name [, …]
+ * REVOKE right [, …] [ON …] FROM [GROUP | USER] name [, …]
  * SHOW GRANTS [ON …]
  * </pre>
  */
@@ -106,17 +108,18 @@ final class GrantStatements {
     if (!skip(isRevoke ? "FROM" : "TO")) {
       throw wrong(tokens.isEmpty() ? "the end" : tokens.get(0));
     }
-    List<String> principals = new ArrayList<>();
+    List<GrantChange.Principal> principals = new ArrayList<>();
     do {
       principals.add(principal());
     } while (skip(","));
     expectEnd();
     PlanNeeds needs = new PlanNeeds(session, Grants.present());
     needs.addOwnership(object, Caller.current());
-    if (!needs.missing().isEmpty()) {
-      throw RightsCheck.denied(needs.missing(), Caller.current());
+    List<Need> missing = needs.missing();
+    if (!missing.isEmpty()) {
+      throw RightsCheck.denied(missing, Caller.current());
     }
-    GrantChange change = new GrantChange(isRevoke, rights, object, principals);
+    GrantChange change = new GrantChange(session, isRevoke, rights, object, principals);
     return new ExternalCommandExecutor(change, first, Map$.MODULE$.empty());
   }
 
@@ -162,16 +165,14 @@ final class GrantStatements {
     return name;
   }
 
-  /** Also in backquotes, as dbt sends them: {@code `group analysts`}. */
-  private String principal() {
+  /** dbt sends all of it in backquotes, such as {@code `group analysts`}. Libra reads such names. */
+  private GrantChange.Principal principal() {
     String first = next();
     if (first.equalsIgnoreCase("GROUP")) {
-      return "group " + String.join(".", name(next()));
+      return new GrantChange.Principal("group " + String.join(".", name(next())), false);
     }
-    if (first.equalsIgnoreCase("USER") && !tokens.isEmpty() && !tokens.get(0).equals(",")) {
-      first = next();
-    }
-    return String.join(".", name(first));
+    boolean isUser = first.equalsIgnoreCase("USER") && !tokens.isEmpty() && !tokens.get(0).equals(",");
+    return new GrantChange.Principal(String.join(".", name(isUser ? next() : first)), isUser);
   }
 
   private LogicalPlan show(Securable object) {
@@ -183,14 +184,18 @@ final class GrantStatements {
       needs.addOwnership(object, caller);
       seesAll = needs.missing().isEmpty();
     }
-    List<Row> rows = new ArrayList<>();
+    // A refusal names the owner too, so everybody may see it.
+    Set<Grants.Grant> shown = new LinkedHashSet<>(object == null ? List.of() : CatalogObject.of(object, session).owners());
     for (Grants.Grant grant : grants.all) {
       boolean isMeant = object == null || object.keys().contains(grant.object().key());
       if (isMeant && (seesAll || caller.principals().contains(grant.principal()))) {
-        Securable on = grant.object();
-        String key = on.toString().substring(on.toString().lastIndexOf(' ') + 1);
-        rows.add(RowFactory.create(grant.principal(), grant.right().name(), on.kind().name(), key));
+        shown.add(grant);
       }
+    }
+    List<Row> rows = new ArrayList<>();
+    for (Grants.Grant grant : shown) {
+      Securable on = grant.object();
+      rows.add(RowFactory.create(grant.principal(), grant.right().name(), on.kind().name(), on.fullName()));
     }
     return session.createDataFrame(rows, COLUMNS).queryExecution().analyzed();
   }

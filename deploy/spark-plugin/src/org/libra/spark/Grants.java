@@ -2,6 +2,7 @@ package org.libra.spark;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.HashMap;
@@ -19,7 +20,11 @@ final class Grants {
   }
 
   /** A grant as Libra has it. */
-  record Grant(Right right, Securable object, String principal) {}
+  record Grant(Right right, Securable object, String principal) {
+    void write(ObjectNode json) {
+      object.write(json.put("to", principal).put("right", right.name()));
+    }
+  }
 
   private static final ObjectMapper JSON = new ObjectMapper();
   private static volatile Grants present = new Grants(JSON.createObjectNode());

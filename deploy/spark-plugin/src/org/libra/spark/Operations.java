@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -43,6 +44,11 @@ final class Operations extends SparkListener {
   static final String QUEUE = "libra";
 
   private static final Map<String, Operation> ALL = new HashMap<>();
+  /**
+   * Missing rights for {@link #takeMissing}. Libra asks for operations only while statements run, so it can miss short
+   * ones.
+   */
+  private static final Map<Need, Boolean> MISSING = RecentEntries.upTo(1_000);
   /** The ends of a list of {@link #ALL} by their last change. Libra asks often, and few of them have changed since. */
   private static Operation oldest;
   private static Operation newest;
@@ -132,9 +138,29 @@ final class Operations extends SparkListener {
     change(Driver.operation(), it -> it.noteTables(reads, writes));
   }
 
-  /** Notes rights that an operation lacks. It may go on, because rights are only reported. */
+  /** Notes the rights that a request lacks, as far as grants can give them. */
+  static synchronized void noteMissing(List<Need> needs) {
+    List<Need> grantable = needs.stream().filter(Need::isGrantable).toList();
+    if (grantable.isEmpty() || Grants.present().mode == Grants.Mode.OFF) {
+      return;
+    }
+    grantable.forEach(need -> MISSING.put(need, true));
+    // The request need not belong to an operation.
+    String operation = Driver.operation().isEmpty() ? UUID.randomUUID().toString() : Driver.operation();
+    noteMissing(operation, grantable);
+  }
+
+  /** Adds missing rights to the report about an operation. */
   static void noteMissing(String operation, List<Need> needs) {
     change(operation, it -> it.noteMissing(needs));
+  }
+
+  /** The rights that requests have lacked since the last call, as JSON. */
+  static synchronized String takeMissing() {
+    ArrayNode rights = JSON.createArrayNode();
+    MISSING.keySet().forEach(need -> need.write(rights.addObject()));
+    MISSING.clear();
+    return rights.toString();
   }
 
   /**

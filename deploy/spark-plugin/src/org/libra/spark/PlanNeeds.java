@@ -533,7 +533,7 @@ final class PlanNeeds {
   }
 
   /** Whether a table may exist although the catalog has answered with this error. Its owner is not known then. */
-  private static boolean mayExist(Exception error) {
+  static boolean mayExist(Exception error) {
     return !error.getClass().getSimpleName().matches("NoSuch(Table|Namespace|Database)Exception");
   }
 

@@ -145,7 +145,14 @@ public final class PoolInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        if (!Safeguards.install() && Grants.present().bind(caller)) {
+        boolean hasRules;
+        try {
+          hasRules = Safeguards.install();
+        } catch (LinkageError error) {
+          Errors.closeAsUnfit(call, error);
+          return;
+        }
+        if (!hasRules && Grants.present().bind(caller)) {
           call.close(Status.FAILED_PRECONDITION.withDescription("Libra's rules are not in Spark yet"), new Metadata());
           return;
         }

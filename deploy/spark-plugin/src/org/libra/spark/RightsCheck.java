@@ -6,7 +6,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
@@ -81,10 +80,13 @@ final class RightsCheck extends Rule<LogicalPlan> {
 
   private static void refuse(PlanNeeds needs, Grants grants) {
     Caller caller = Caller.current();
-    if (!grants.concern(caller)) {
-      return;
+    if (grants.concern(caller)) {
+      refuseOwnPlan(needs.missing(), grants, caller);
     }
-    List<Need> missing = needs.missing();
+  }
+
+  /** Refuses a plan that lacks rights, unless it is a part of a view or of a command. These are checked as a whole. */
+  static void refuseOwnPlan(List<Need> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty() && !isInsideView() && !isPartOfCommand()) {
       refuse(missing, grants, caller);
     }
@@ -93,7 +95,7 @@ final class RightsCheck extends Rule<LogicalPlan> {
   /** Refuses the statement, or only notes what is missing. */
   static void refuse(List<Need> missing, Grants grants, Caller caller) {
     if (!grants.bind(caller)) {
-      Operations.noteMissing(Driver.operation(), missing);
+      Operations.noteMissing(missing);
       return;
     }
     throw denied(missing, caller);
@@ -118,11 +120,9 @@ final class RightsCheck extends Rule<LogicalPlan> {
     if (missing.isEmpty()) {
       return false;
     }
+    Operations.noteMissing(missing);
     if (grants.bind(caller)) {
       Errors.close(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
-    } else {
-      // The request need not belong to an operation.
-      Operations.noteMissing(UUID.randomUUID().toString(), missing);
     }
     return grants.bind(caller);
   }
@@ -154,11 +154,13 @@ final class RightsCheck extends Rule<LogicalPlan> {
     return Optional.empty();
   }
 
+  /** Notes what is missing, and returns the error for it. */
   static RuntimeException denied(List<Need> missing, Caller caller) {
+    Operations.noteMissing(missing);
     return Errors.of(ERROR_CLASS, SQL_STATE, message(missing, caller));
   }
 
-  private static String message(List<Need> missing, Caller caller) {
+  static String message(List<Need> missing, Caller caller) {
     Map<String, List<Need>> byUser =
         missing.stream().collect(Collectors.groupingBy(need -> need.caller().name()));
     String subjects =
@@ -176,17 +178,17 @@ final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   private static String texts(List<Need> needs) {
-    return needs.stream().map(Need::text).distinct().collect(Collectors.joining(", "));
+    return needs.stream().map(Need::text).distinct().collect(Collectors.joining(", and may not "));
   }
 
   private static String helper(List<Need> missing, Caller caller) {
-    if (caller.isReader()) {
-      return "The token is for reading only.";
+    if (!missing.stream().allMatch(Need::isGrantable)) {
+      return caller.isReader() ? "The token is for reading only." : "Only an administrator may do that.";
     }
-    String owner = missing.get(0).object().owner();
-    return missing.size() == 1 && !owner.isEmpty()
-        ? "Its owner " + owner + " or an administrator can grant it."
-        : "An administrator can grant it.";
+    List<String> owners = missing.stream().map(need -> need.object().owner()).distinct().toList();
+    boolean hasOwner = owners.size() == 1 && !owners.get(0).isEmpty();
+    String grants = missing.stream().map(Need::grant).distinct().collect(Collectors.joining("; "));
+    return "Ask " + (hasOwner ? "the owner " + owners.get(0) + " or " : "") + "an administrator to run: " + grants;
   }
 
   /** Spark first analyses the inside of a view alone, as if the caller had written it. The whole plan comes later. */

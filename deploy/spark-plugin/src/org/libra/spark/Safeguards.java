@@ -80,6 +80,7 @@ final class Safeguards {
               return BoxedUnit.UNIT;
             });
     extensions.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new FileQueryCheck());
     extensions.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> new VisibleTables((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
@@ -111,6 +112,7 @@ final class Safeguards {
 
   /** The rules with which a program sees what others write, and takes turns with them. */
   private static void shareTables(SparkSessionExtensions extensions) {
+    extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
     // Before the others, because it may put them off until the statement's turn.
     extensions.injectPlanNormalizationRule(session -> new TableTurns((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new ForgetOldTables((SparkSession) session));

@@ -107,24 +107,26 @@ record Securable(Kind kind, List<String> name, String owner) {
     return keys().get(0);
   }
 
-  /** As in {@code GRANT … ON}, but tables without the word TABLE. */
-  @Override
-  public String toString() {
+  /** The name as SQL has it, or the path. Empty for {@code CODE}. */
+  String fullName() {
+    if (kind == Kind.PATH || kind == Kind.COMMAND) {
+      return name.get(0);
+    }
     StringJoiner parts = new StringJoiner(".");
     for (String part : name) {
       parts.add(quoted(part));
     }
-    String text = parts.toString();
-    return switch (kind) {
-      case TABLE -> text;
-      case CATALOG -> "CATALOG " + text;
-      case SCHEMA -> "SCHEMA " + text;
-      case PATH, COMMAND -> name.get(0);
-      case CODE -> "";
-    };
+    return parts.toString();
   }
 
-  private static String quoted(String part) {
+  /** As in {@code GRANT … ON}, but tables without the word TABLE, and paths without quotes. */
+  @Override
+  public String toString() {
+    return kind == Kind.CATALOG || kind == Kind.SCHEMA ? kind + " " + fullName() : fullName();
+  }
+
+  /** The name of a table, a user or the like, in backquotes if SQL needs them. */
+  static String quoted(String part) {
     boolean isPlain = !part.isEmpty();
     for (char letter : part.toCharArray()) {
       isPlain &= (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9') || letter == '_';

@@ -130,6 +130,24 @@ class GrantsTest {
   }
 
   @Test
+  void aRefusalIsASentenceWithTheGrantToAskFor() throws IOException {
+    Caller ann = caller("ann.lee", "{}");
+    Need read = new Need(ann, Right.SELECT, ORDERS);
+    assertEquals(
+        "ann.lee may not read spark_catalog.sales.orders. Ask the owner alice or an administrator to run:"
+            + " GRANT SELECT ON spark_catalog.sales.orders TO `ann.lee`",
+        RightsCheck.message(List.of(read), ann));
+    Need grantCode = new Need(ann, Right.OWN, Securable.ALL_CODE);
+    assertEquals(
+        "ann.lee may not grant or revoke the right CODE. Only an administrator may do that.",
+        RightsCheck.message(List.of(grantCode), ann));
+    Caller reader = caller("ann", "{'isReader': true}");
+    assertEquals(
+        "ann may not change the rows of spark_catalog.sales.orders. The token is for reading only.",
+        RightsCheck.message(List.of(new Need(reader, Right.MODIFY, ORDERS)), reader));
+  }
+
+  @Test
   void objectsReadAsInAStatement() {
     assertEquals("spark_catalog.sales.orders", ORDERS.toString());
     assertEquals("SCHEMA spark_catalog.sales", ORDERS.parent().toString());

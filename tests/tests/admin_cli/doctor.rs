@@ -1,0 +1,87 @@
+//! What `libra admin doctor` says about settings, and about a Spark server that Libra cannot use.
+
+use anyhow::{Context as _, Result, ensure};
+use libra_tests::harness::{Libra, Statement, Submit, until, until_some};
+use libra_tests::scene::{TIME_LIMIT, succeeded};
+use libra_tests::stub::engine::Settings;
+use libra_tests::stub::server::StubSpark;
+use reqwest::Method;
+
+use super::run_admin_at;
+
+/// What `doctor` prints, on one line.
+async fn doctor(node: &Libra) -> Result<String> {
+    let said = run_admin_at(&format!("127.0.0.1:{}", node.grpc()), "doctor").await?;
+    Ok(said.out.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    // The file sets one key to its default.
+    let node = Libra::on(&stub.connection_string()).file("libra.history.days: 30");
+    let mut node = node.start().await?;
+    let at = format!("127.0.0.1:{}", node.grpc());
+    for line in [
+        "settings set rights on history.days 7",
+        "pools set default --weight 7",
+    ] {
+        run_admin_at(&at, line).await?.expect(0)?;
+    }
+    let said = doctor(&node).await?;
+    ensure!(said.contains("settings set history.days 30;"), "{said}");
+    ensure!(!said.contains("rights off"), "{said}");
+
+    node.stop().await?;
+    node.start().await?;
+    until("the log to compare the settings", TIME_LIMIT, || async {
+        Ok(node.log()?.contains("settings set history.days 30"))
+    })
+    .await?;
+    node.stop().await?;
+    let log = node.log()?;
+    ensure!(
+        !log.contains("rights off") && !log.contains("pools differ"),
+        "{log}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> {
+    const WHY: &str = "it runs Spark 3.5.10, and Libra needs Spark 4.0 or later";
+    let settings = Settings {
+        is_spark_3: true,
+        spark_version: "3.5.10".to_owned(),
+        ..Settings::default()
+    };
+    let stub = StubSpark::start(settings).await?;
+    let node = Libra::on(&stub.connection_string()).start().await?;
+    let (api, select) = (&node.api, Submit::sql("SELECT 1"));
+    let error = until_some("the session to say why", TIME_LIMIT, || async {
+        Ok(api.session("default").await?.error)
+    });
+    let error = error.await?;
+    ensure!(error.message.contains(WHY), "{error:?}");
+    let refusal = api.try_submit("default", &select, 0).await?.problem(409)?;
+    assert_eq!(refusal.code, "spark-unusable");
+    ensure!(refusal.detail.contains(WHY), "{refusal:?}");
+    // A request with a key may be a repetition, so it is accepted.
+    let keyed = api.request(Method::POST, "sessions/default/statements?wait=0");
+    let keyed = keyed.header("Idempotency-Key", "1").json(&select);
+    let queued: Statement = api.send(keyed).await?.json(&[202])?;
+    let waiting_for = queued.waiting_for.context("it waits for nothing")?;
+    ensure!(waiting_for.message.is_some_and(|it| it.contains(WHY)));
+    let said = doctor(&node).await?;
+    ensure!(
+        said.contains(WHY) && said.contains("upgrade this Spark"),
+        "{said}"
+    );
+
+    stub.configure(|settings| settings.is_spark_3 = false);
+    succeeded(&api.ended(&queued.job_id, TIME_LIMIT).await?)?;
+    until("doctor to be content", TIME_LIMIT, || async {
+        Ok(!doctor(&node).await?.contains("cannot use"))
+    })
+    .await
+}
