@@ -59,6 +59,8 @@ def watch(context, given, wrong):
         is_expected = is_expected or origin(message.page.url) == outside
         # With this status a page learns that another user has logged in since, and reloads.
         is_expected = is_expected or "409 (Conflict)" in message.text
+        # A Spark that has just started can be too slow for the editor's lists. The editor says so.
+        is_expected = is_expected or ("/sql/names?" in url and "status of 504" in message.text)
         if message.type == "error" and not is_expected:
             wrong.append(f"the console says: {message.text} {message.location}")
 

@@ -390,6 +390,9 @@ def bob_does_not_change_the_answers_of_others():
         assert bob("SELECT current_schema()") == [("default",)]
         bob("CREATE OR REPLACE TEMP VIEW mydata AS SELECT 'made up'")
     call("bob", "DELETE", "sessions/default")
+    # The administrator's session has ended too, so this statement may be refused.
+    first = call("admin", "POST", "sessions/default/statements?wait=40", {"code": "SELECT 1"})
+    assert first["state"] == "succeeded" or "session.default was changed" in first["error"]["message"], first
     admin("DROP TABLE mydata")
     admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
 

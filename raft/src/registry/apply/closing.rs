@@ -36,7 +36,13 @@ impl Step<'_> {
         if command.by_its_user {
             self.registry.update_session(id, lost_state::discard_state);
         }
-        self.begin_closing(id, &command.reason);
+        // The reaper closes a superseded session like an idle one. Its users must hear the real reason.
+        let reason = if self.registry.is_superseded(id) {
+            "the setting session.default was changed"
+        } else {
+            &command.reason
+        };
+        self.begin_closing(id, reason);
         Ok(done(true))
     }
 

@@ -26,7 +26,7 @@ pub(crate) struct Statement {
 pub(crate) struct Model {
     pub(crate) slots: u32,
     pub(crate) statements: BTreeMap<u64, Statement>,
-    /// Maximum running statements of each pool. 0 = no limit.
+    /// Maximum running statements of each pool, on all endpoints together. 0 = no limit.
     limits: BTreeMap<String, u32>,
     endpoints: BTreeMap<String, String>,
     pub(crate) submitted: u64,
@@ -93,8 +93,10 @@ impl Model {
                 self.statements.remove(&cleanup.job);
             }
             (Kind::ResetSession(reset), _) if changed => {
-                self.statements
-                    .retain(|_, statement| statement.session != reset.session_id);
+                // Tasks can outlive their Spark session, so their slots stay taken.
+                self.statements.retain(|_, it| {
+                    it.session != reset.session_id || it.status == Status::LeftBehind
+                });
             }
             _ => {}
         }
@@ -141,11 +143,8 @@ impl Model {
     }
 
     fn has_room(&self, statement: &Statement) -> bool {
-        let Statement { endpoint, pool, .. } = statement;
-        let own = self
-            .held()
-            .filter(|held| held.endpoint == *endpoint && held.pool == *pool);
-        let limit = self.limits[pool];
+        let own = self.held().filter(|held| held.pool == statement.pool);
+        let limit = self.limits[&statement.pool];
         limit == 0 || u32::try_from(own.count()).unwrap() < limit
     }
 
@@ -168,12 +167,28 @@ impl Model {
         }
     }
 
+    /// Whether the room in a pool with a limit may be kept for an endpoint that has no free slot, and runs nothing of the pool.
+    fn keeps_room(&self, pool: &str) -> bool {
+        let runs_at = |endpoint: &str| {
+            self.held()
+                .any(|it| it.pool == pool && it.endpoint == endpoint)
+        };
+        self.limits[pool] != 0
+            && self.statements.values().any(|it| {
+                it.status == Status::Queued
+                    && it.pool == pool
+                    && self.taken(&it.endpoint) >= self.slots
+                    && !runs_at(&it.endpoint)
+            })
+    }
+
     /// Whether every free slot is used: no queued statement could start now.
     pub(crate) fn is_conserving(&self) -> bool {
         !self.statements.values().any(|statement| {
             statement.status == Status::Queued
                 && self.taken(&statement.endpoint) < self.slots
                 && self.has_room(statement)
+                && !self.keeps_room(&statement.pool)
         })
     }
 }
