@@ -49,7 +49,7 @@ libra:
   session:
     # SHARED: one Spark session for all; ISOLATED: one for each session id.
     mode: SHARED
-    # SHARED mode: `default` is one session (shared) or each user's own (per-user); unset: per-user if users log in.
+    # Whose session `default` is in SHARED mode: shared or per-user; default: per-user if users log in.
     # default:
     # Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead.
     max-sessions: 10

@@ -262,7 +262,7 @@ static OTHER_KEYS: &[Key] = &[
     ),
     unset(
         "libra.session.default",
-        "SHARED mode: `default` is one session (shared) or each user's own (per-user); unset: per-user if users log in",
+        "Whose session `default` is in SHARED mode: shared or per-user; default: per-user if users log in",
         |c, v| put(&mut c.session.default, word(v, &DEFAULT_SESSIONS)),
     ),
     one(
