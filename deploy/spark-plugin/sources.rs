@@ -30,6 +30,7 @@
     ("JobFolder.java", include_str!("src/org/libra/spark/JobFolder.java")),
     ("JobFolderCommitProtocol.java", include_str!("src/org/libra/spark/JobFolderCommitProtocol.java")),
     ("KeepOwner.java", include_str!("src/org/libra/spark/KeepOwner.java")),
+    ("LoopbackMetastore.java", include_str!("src/org/libra/spark/LoopbackMetastore.java")),
     ("Need.java", include_str!("src/org/libra/spark/Need.java")),
     ("ObjectNames.java", include_str!("src/org/libra/spark/ObjectNames.java")),
     ("Operations.java", include_str!("src/org/libra/spark/Operations.java")),
@@ -48,6 +49,7 @@
     ("SessionCalls.java", include_str!("src/org/libra/spark/SessionCalls.java")),
     ("SessionLog.java", include_str!("src/org/libra/spark/SessionLog.java")),
     ("SessionObjects.java", include_str!("src/org/libra/spark/SessionObjects.java")),
+    ("SessionPath.java", include_str!("src/org/libra/spark/SessionPath.java")),
     ("SessionSecrets.java", include_str!("src/org/libra/spark/SessionSecrets.java")),
     ("SessionState.java", include_str!("src/org/libra/spark/SessionState.java")),
     ("SessionStates.java", include_str!("src/org/libra/spark/SessionStates.java")),
@@ -63,5 +65,6 @@
     ("TableVersions.java", include_str!("src/org/libra/spark/TableVersions.java")),
     ("Usage.java", include_str!("src/org/libra/spark/Usage.java")),
     ("UserInPlan.java", include_str!("src/org/libra/spark/UserInPlan.java")),
+    ("ViewFingerprint.java", include_str!("src/org/libra/spark/ViewFingerprint.java")),
     ("VisibleTables.java", include_str!("src/org/libra/spark/VisibleTables.java")),
 ]

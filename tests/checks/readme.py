@@ -4,8 +4,11 @@ Each `bash` block runs in a shell. Each `python` block is saved under the file n
 ignored. A line `cargo dev` starts that program in the background, like a second terminal, and ends the previous one.
 The second `cargo dev` requires tokens: all earlier blocks run again, after the login commands that it prints. Nothing
 is compiled: a fake `cargo`, first in PATH, runs `libra dev` from BIN_DIR.
+
+Before the first `cargo dev` ends, a newcomer tries what it offers: a notebook with views, and `kill -9` of Spark.
 """
 
+import contextlib
 import os
 import pathlib
 import re
@@ -33,6 +36,31 @@ def dag(**_):
 def task(**_):
     return lambda function: lambda: function(ti=Instance())
 """
+# Its arguments are Libra's address and the command that kills Spark.
+NOTEBOOK = """
+import os, sys
+from pyspark.sql import SparkSession
+
+spark = SparkSession.builder.remote(sys.argv[1]).getOrCreate()
+spark.sql("CREATE TABLE orders USING parquet AS SELECT id FROM range(1000)")
+spark.table("orders").filter("id < 100").createOrReplaceTempView("orders")
+spark.table("orders").filter("id % 2 = 0").createOrReplaceTempView("orders")
+spark.sql("CREATE TEMPORARY FUNCTION shout AS 'org.apache.hadoop.hive.ql.udf.generic.GenericUDFUpper'")
+other = SparkSession.builder.remote(sys.argv[1]).create()
+other.sql("CREATE TABLE w USING parquet AS SELECT 1 AS a")
+other.table("w").dropna().createOrReplaceTempView("complete")
+other.sql("ALTER TABLE w ADD COLUMNS (b INT)")
+assert os.system(sys.argv[2]) == 0
+# Spark never had this write, so it waits for the next Spark.
+spark.sql("CREATE SCHEMA dropped")
+assert spark.table("orders").count() == 50
+assert spark.sql("SELECT shout('a')").first()[0] == "A"
+spark.sql("DROP SCHEMA dropped")
+try:
+    sys.exit(f"a view has changed without an error: {other.sql('SELECT * FROM complete').collect()}")
+except Exception as error:
+    assert "LIBRA_SESSION_RESET" in str(error), error
+"""
 
 
 class Dev:
@@ -57,6 +85,13 @@ class Dev:
         printed = self.log.read_text(errors="replace")
         return "".join(re.findall(r"^(?:export \w+=|curl\(\)).*\n", printed, re.M))
 
+    def kill_spark_in_a_notebook(self, folder, environment):
+        kill = re.search(r"^kill -9 \d+ +# Spark$", self.log.read_text(errors="replace"), re.M)[0]
+        (folder / "views.py").write_text(NOTEBOOK)
+        run("bash", f"clients/bin/python views.py sc://localhost:15003 '{kill}'\n", folder, environment)
+        if "Spark is back" not in self.log.read_text(errors="replace"):
+            sys.exit("`cargo dev` has not said that it has started Spark again")
+
     def stop(self):
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGINT)
@@ -64,6 +99,23 @@ class Dev:
                 self.process.wait(60)
             except subprocess.TimeoutExpired:
                 self.process.kill()
+
+
+def check_addresses(folder):
+    """Fails unless all programs that run in the folder listen only on 127.0.0.1."""
+    sockets = set()
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "cwd").readlink().is_relative_to(folder.resolve()):
+                for file in (process / "fd").iterdir():
+                    with contextlib.suppress(OSError):
+                        sockets.add(str(file.readlink()))
+    tables = pathlib.Path("/proc/net").glob("tcp*")
+    rows = [line.split() for table in tables for line in table.read_text().splitlines()[1:]]
+    # The state 0A is LISTEN. Addresses are hexadecimal, with the last byte first.
+    addresses = [row[1] for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets]
+    if not addresses or any("0100007F:" not in address for address in addresses):
+        sys.exit(f"`cargo dev` must listen on 127.0.0.1 alone: {addresses}")
 
 
 def prepare(binaries, folder):
@@ -122,6 +174,8 @@ def main():
                     # The other line of that block is `tests/run`, which runs this check.
                     command = text.splitlines()[0].split("#")[0].strip()
                     if dev:
+                        dev.kill_spark_in_a_notebook(folder, environment)
+                        check_addresses(folder)
                         dev.stop()
                         command += WITH_LOGIN
                     dev = Dev(command, folder, environment)

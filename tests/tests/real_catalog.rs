@@ -25,6 +25,8 @@ async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore(
     let [one, other] = [0, 1].map(|place: usize| places.all[place].cluster.any().cloned());
     let (one, other) = (one?, other?);
     run_sql(&one, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
+    run_sql(&one, "CREATE SCHEMA dropped").await?;
+    run_sql(&other, "DROP SCHEMA dropped").await?;
     places.metastore.kill()?;
     let lost = ended(&other, "SELECT * FROM kept").await?;
     assert_eq!(lost.0, State::Failed, "{lost:?}");

@@ -178,7 +178,7 @@ fn commands(
             text,
             "Spark's web pages: {}/jobs/, its log: {}",
             spark.ui(),
-            spark.log.display()
+            spark.server.log.display()
         ),
         Backend::Cluster(cluster) => writeln!(
             text,
@@ -200,6 +200,14 @@ fn commands(
          python3 - <<< '{}'\n",
         pyspark(nodes.first().map_or(0, |node| node.connect), table)
     );
+    if let Backend::Server(spark) = backend
+        && let Some(pid) = spark.server.pid()
+    {
+        let _ = writeln!(
+            text,
+            "\n# Kill Spark: it starts again, and sessions keep their views and settings\nkill -9 {pid}   # Spark"
+        );
+    }
     if nodes.len() > 1 {
         let count = nodes.len();
         let _ = writeln!(

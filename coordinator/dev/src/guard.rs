@@ -103,6 +103,14 @@ impl Guarded {
     }
 }
 
+/// Describes an exit status. Like shells, the guard reports signal n as exit code 128 + n.
+pub(crate) fn describe(status: ExitStatus) -> String {
+    match status.code() {
+        Some(code @ 129..=192) => format!("signal: {}", code - 128),
+        Some(_) | None => status.to_string(),
+    }
+}
+
 /// Number of bytes that are read from the end of a log.
 const TAIL_BYTES: i64 = 64 << 10;
 
@@ -126,6 +134,7 @@ fn read_end(log: &Path) -> std::io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
     use std::time::Instant;
 
     use tempfile::TempDir;
@@ -158,6 +167,13 @@ mod tests {
         // A zombie process does not run any more. It only waits for its parent.
         std::fs::read_to_string(format!("/proc/{pid}/stat"))
             .is_ok_and(|stat| !stat.contains(") Z "))
+    }
+
+    #[test]
+    fn a_signal_is_reported_as_one() {
+        let exited = |code: i32| describe(ExitStatus::from_raw(code << 8));
+        assert_eq!(exited(137), "signal: 9");
+        assert_eq!(exited(1), "exit status: 1");
     }
 
     #[test]

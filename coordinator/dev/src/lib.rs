@@ -3,7 +3,7 @@
 //! In order: [`machine`] reports everything that is missing at once; [`install`] installs the pinned pyspark, which
 //! contains the whole server; [`metastore`] starts the catalog; [`spark`] starts the server; [`nodes`] starts the
 //! coordinators; [`login`] finds the token if the coordinators require one; [`examples`] creates tables and prints
-//! commands to paste.
+//! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
@@ -21,6 +21,7 @@ mod metastore;
 mod nodes;
 mod options;
 mod ports;
+mod server;
 mod settings;
 mod spark;
 mod standalone;
@@ -51,7 +52,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the processes of a killed `libra dev` may take to end.
 const PREVIOUS_RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs `libra dev` until a signal arrives, or until Spark or all coordinators have ended. The first argument is the
+/// Runs `libra dev` until a signal arrives, or until all coordinators have ended. The first argument is the
 /// name of the program.
 pub fn main(arguments: Vec<OsString>) -> ExitCode {
     start(arguments, |options, stop, _| run(options, stop))
@@ -133,10 +134,7 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
 
 /// Starts Spark and the coordinators, and waits for their end. `pyspark` is `None` if another Spark is used.
 fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
-    let plugin = pyspark
-        .as_ref()
-        .filter(|_| !options.isolated)
-        .and_then(spark::build_plugin);
+    let plugin = pyspark.as_ref().and_then(spark::build_plugin);
     if stop.is_requested() {
         return Ok(());
     }
@@ -146,7 +144,8 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     let mut ports = ports::Ports::default();
     let mut metastore = match &pyspark {
         Some(pyspark) if !settings.has_catalog() => {
-            Some(Metastore::start(pyspark, &settings, &mut ports)?)
+            let plugin = plugin.as_deref();
+            Some(Metastore::start(pyspark, plugin, &settings, &mut ports)?)
         }
         Some(_) | None => None,
     };
@@ -156,12 +155,12 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     let backend = match pyspark {
         Some(pyspark) if options.isolated => {
             let cluster = Standalone::start(&pyspark, &settings, &mut ports, stop)?;
-            cluster.map(Backend::Cluster)
+            cluster.map(Box::new).map(Backend::Cluster)
         }
         Some(pyspark) => {
             let plugin = plugin.as_deref();
             let spark = Spark::start(&pyspark, plugin, options, &settings, &mut ports, stop)?;
-            spark.map(Backend::Server)
+            spark.map(Box::new).map(Backend::Server)
         }
         None => options.spark_remote.clone().map(Backend::Remote),
     };
@@ -184,7 +183,7 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     );
     backend.stop();
     if let Some(metastore) = metastore {
-        metastore.stop();
+        metastore.server.stop();
     }
     served?;
     say("Spark and Libra have stopped");
@@ -226,7 +225,7 @@ fn lock(data: &Path, stop: &Stop) -> Result<File> {
     Ok(lock)
 }
 
-/// Runs the coordinators until a signal arrives, or until Spark or all coordinators have ended.
+/// Runs the coordinators until a signal arrives, or until all of them have ended.
 fn serve(
     libra: &Path,
     options: &Options,
@@ -252,9 +251,9 @@ fn watch(
 ) -> Result<()> {
     while !stop.is_requested() {
         nodes.report_ended(false)?;
-        backend.check()?;
+        backend.keep_running()?;
         if let Some(metastore) = &mut metastore {
-            metastore.check()?;
+            metastore.server.keep_running()?;
         }
         std::thread::park_timeout(POLL_INTERVAL);
     }
@@ -264,9 +263,9 @@ fn watch(
 /// The Spark that runs the statements.
 pub(crate) enum Backend {
     /// One Spark Connect server for all sessions.
-    Server(Spark),
+    Server(Box<Spark>),
     /// A cluster with a Spark application for each session.
-    Cluster(Standalone),
+    Cluster(Box<Standalone>),
     /// Address of an existing Spark Connect server.
     Remote(String),
 }
@@ -287,17 +286,17 @@ impl Backend {
         }
     }
 
-    fn check(&mut self) -> Result<()> {
+    fn keep_running(&mut self) -> Result<()> {
         match self {
-            Self::Server(spark) => spark.check(),
-            Self::Cluster(cluster) => cluster.check(),
+            Self::Server(spark) => spark.server.keep_running(),
+            Self::Cluster(cluster) => cluster.keep_running(),
             Self::Remote(_) => Ok(()),
         }
     }
 
     fn stop(self) {
         match self {
-            Self::Server(spark) => spark.stop(),
+            Self::Server(spark) => spark.server.stop(),
             Self::Cluster(cluster) => cluster.stop(),
             Self::Remote(_) => {}
         }

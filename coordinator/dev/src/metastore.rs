@@ -2,36 +2,39 @@
 //! tables survive a restart.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::guard::{self, Guarded, tail};
 use crate::install::Pyspark;
 use crate::ports::Ports;
+use crate::server::Server;
 use crate::settings::Settings;
-use crate::{POLL_INTERVAL, Stop, lock_file};
+use crate::{POLL_INTERVAL, Stop, say};
 
 const CLASS: &str = "org.apache.hadoop.hive.metastore.HiveMetaStore";
+/// The class of Libra's plug-in that runs [`CLASS`] on 127.0.0.1. The metastore has no setting for its address.
+const LOOPBACK_CLASS: &str = "org.libra.spark.LoopbackMetastore";
 const DEFAULT_PORT: u16 = 9_083;
 /// Timeout for the start, which takes 10 s on an idle machine with two cores.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
-const STOP_GRACE: Duration = Duration::from_secs(8);
-const TAIL_LINES: usize = 25;
 
 pub(crate) struct Metastore {
-    process: Guarded,
+    pub(crate) server: Server,
     port: u16,
     warehouse: PathBuf,
-    log: PathBuf,
 }
 
 impl Metastore {
-    /// Starts the metastore without waiting until it answers.
-    pub(crate) fn start(pyspark: &Pyspark, settings: &Settings, ports: &mut Ports) -> Result<Self> {
+    /// Starts the metastore without waiting until it answers. `plugin` is the jar of Libra's plug-in.
+    pub(crate) fn start(
+        pyspark: &Pyspark,
+        plugin: Option<&Path>,
+        settings: &Settings,
+        ports: &mut Ports,
+    ) -> Result<Self> {
         let folder = settings.data_dir.join("catalog");
         let warehouse = folder.join("warehouse");
         fs::create_dir_all(&warehouse)
@@ -40,7 +43,21 @@ impl Metastore {
         let log = folder.join("metastore.log");
         fs::File::create(&log)?;
         let mut command = Command::new(pyspark.home.join("bin/spark-class"));
-        command.args([CLASS, "-p", &port.to_string()]);
+        if let Some(plugin) = plugin {
+            let options = std::env::var("JDK_JAVA_OPTIONS").unwrap_or_default();
+            let options = format!("{options} --add-opens=java.base/java.net=ALL-UNNAMED");
+            command
+                .arg(LOOPBACK_CLASS)
+                .env("SPARK_DIST_CLASSPATH", plugin)
+                .env("JDK_JAVA_OPTIONS", options);
+        } else {
+            say(&format!(
+                "warning: without Libra's plug-in the metastore listens on all addresses of this machine, and it has no \
+                 login. Close port {port} to others, or install a JDK"
+            ));
+            command.arg(CLASS);
+        }
+        command.args(["-p", &port.to_string()]);
         for (key, value) in settings_of(&folder, &warehouse) {
             command.arg("--hiveconf").arg(format!("{key}={value}"));
         }
@@ -48,26 +65,23 @@ impl Metastore {
             .current_dir(&folder)
             .env("SPARK_HOME", &pyspark.home)
             .env_remove("SPARK_CONF_DIR");
-        let lock = lock_file(&settings.data_dir);
         Ok(Self {
-            process: guard::start(&command, STOP_GRACE, Some(&log), Some(&lock))?,
+            server: Server::start("the metastore", command, port, log, &settings.data_dir)?,
             port,
             warehouse,
-            log,
         })
     }
 
     /// Waits until the metastore answers. Returns false if `stop` is requested first.
     pub(crate) fn until_ready(&mut self, stop: &Stop) -> Result<bool> {
         let began = Instant::now();
-        while TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_err() {
-            self.check()?;
+        while !self.server.answers() {
+            self.server.check()?;
             if stop.is_requested() {
                 return Ok(false);
             }
             if began.elapsed() > START_TIMEOUT {
-                let log = tail(&self.log, TAIL_LINES);
-                bail!("the metastore does not answer{log}");
+                bail!("the metastore does not answer; {}", self.server.log_end());
             }
             std::thread::park_timeout(POLL_INTERVAL);
         }
@@ -79,24 +93,11 @@ impl Metastore {
         let address = format!("thrift://127.0.0.1:{}", self.port);
         (address, self.warehouse.display().to_string())
     }
-
-    /// Checks that the metastore still runs.
-    pub(crate) fn check(&mut self) -> Result<()> {
-        if let Some(status) = self.process.exit_status()? {
-            let log = tail(&self.log, TAIL_LINES);
-            bail!("the metastore has ended ({status}){log}");
-        }
-        Ok(())
-    }
-
-    pub(crate) fn stop(self) {
-        self.process.stop();
-    }
 }
 
 /// Settings of the metastore. It keeps the list of tables in a Derby database in `folder`, and the data of the tables
 /// in `warehouse`.
-fn settings_of(folder: &Path, warehouse: &Path) -> [(&'static str, String); 5] {
+fn settings_of(folder: &Path, warehouse: &Path) -> [(&'static str, String); 6] {
     let database = folder.join("metastore_db").display().to_string();
     [
         (
@@ -104,6 +105,8 @@ fn settings_of(folder: &Path, warehouse: &Path) -> [(&'static str, String); 5] {
             format!("jdbc:derby:;databaseName={database};create=true"),
         ),
         ("datanucleus.schema.autoCreateAll", "true".to_owned()),
+        // Spark's jars lack the default pool, BoneCP. With that, each DROP SCHEMA reports an error.
+        ("datanucleus.connectionPoolingType", "HikariCP".to_owned()),
         ("hive.metastore.schema.verification", "false".to_owned()),
         (
             "hive.metastore.warehouse.dir",

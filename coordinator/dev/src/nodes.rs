@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::guard::{self, Guarded};
+use crate::guard::{self, Guarded, describe};
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::settings::{Settings, add_configuration};
@@ -157,14 +157,6 @@ impl Nodes {
     }
 }
 
-/// Describes an exit status. Like shells, the guard reports signal n as exit code 128 + n.
-fn describe(status: ExitStatus) -> String {
-    match status.code() {
-        Some(code @ 129..=192) => format!("signal: {}", code - 128),
-        Some(_) | None => status.to_string(),
-    }
-}
-
 /// Copies the log lines of a coordinator to standard error, with the node's number if there are several.
 fn print_output(id: u8, count: u8, process: &mut Guarded) {
     let Some(output) = process.take_output() else {
@@ -222,18 +214,4 @@ fn select_ports(
 
 fn port(ports: &BTreeMap<String, u16>, key: &str) -> u16 {
     ports.get(key).copied().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::process::ExitStatusExt as _;
-
-    use super::*;
-
-    #[test]
-    fn a_signal_is_reported_as_one() {
-        let exited = |code: i32| describe(ExitStatus::from_raw(code << 8));
-        assert_eq!(exited(137), "signal: 9");
-        assert_eq!(exited(1), "exit status: 1");
-    }
 }

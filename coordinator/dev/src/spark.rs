@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::guard::{self, Guarded, tail};
 use crate::install::{Pyspark, cache_folder, remove};
 use crate::options::Options;
 use crate::ports::Ports;
+use crate::server::Server;
 use crate::settings::Settings;
-use crate::{POLL_INTERVAL, Stop, batches, lock_file, machine, say};
+use crate::{POLL_INTERVAL, Stop, batches, machine, say};
 
 const PLUGIN_SOURCES: &[(&str, &str)] = &include!("../../../deploy/spark-plugin/sources.rs");
 const PLUGIN_BUILD: &str = include_str!("../../../deploy/spark-plugin/build.sh");
@@ -27,20 +27,16 @@ const SERVER_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectSer
 const STARTED: &str = "Spark Connect server started at";
 /// Timeout for the start, which takes 11 s on an idle machine with two cores, and over 60 s on a busy one.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
-const STOP_GRACE: Duration = Duration::from_secs(8);
 const UI_PORT: u16 = 4_040;
 /// Minimum number of cores for Spark. With fewer, statements would wait for each other's tasks.
 const MIN_CORES: usize = 2;
 /// If this many bytes of memory are available, the driver gets 2 GB instead of 1 GB.
 const MUCH_MEMORY: u64 = 6_000_000_000;
-/// Number of lines from the end of the log that an error message shows.
-const TAIL_LINES: usize = 25;
 
 pub(crate) struct Spark {
-    process: Guarded,
+    pub(crate) server: Server,
     port: u16,
     ui_port: u16,
-    pub(crate) log: PathBuf,
     /// Environment variables with which the coordinators can run batches beside the server.
     pub(crate) batches: Vec<(&'static str, String)>,
 }
@@ -126,29 +122,24 @@ impl Spark {
         }
         say("starting Spark Connect");
         let mut spark = Self {
-            process: guard::start(
-                &command,
-                STOP_GRACE,
-                Some(&log),
-                Some(&lock_file(&settings.data_dir)),
-            )?,
+            server: Server::start("Spark", command, port, log, &settings.data_dir)?,
             port,
             ui_port,
-            log,
             batches: batches::environment(pyspark, plugin, settings),
         };
-        while !fs::read(&spark.log).is_ok_and(|log| String::from_utf8_lossy(&log).contains(STARTED))
+        while !fs::read(&spark.server.log)
+            .is_ok_and(|log| String::from_utf8_lossy(&log).contains(STARTED))
         {
-            spark.check()?;
+            spark.server.check()?;
             if stop.is_requested() {
-                spark.stop();
+                spark.server.stop();
                 return Ok(None);
             }
             if began.elapsed() > START_TIMEOUT {
                 bail!(
-                    "Spark was not ready after {} s{}",
+                    "Spark was not ready after {} s; {}",
                     START_TIMEOUT.as_secs(),
-                    spark.log_end()
+                    spark.server.log_end()
                 );
             }
             std::thread::park_timeout(POLL_INTERVAL);
@@ -172,30 +163,6 @@ impl Spark {
     /// URL of Spark's web UI.
     pub(crate) fn ui(&self) -> String {
         format!("http://127.0.0.1:{}", self.ui_port)
-    }
-
-    /// Checks that the server still runs.
-    ///
-    /// # Errors
-    /// When the server has ended.
-    pub(crate) fn check(&mut self) -> Result<()> {
-        if let Some(status) = self.process.exit_status()? {
-            bail!("Spark has ended ({status}){}", self.log_end());
-        }
-        Ok(())
-    }
-
-    /// Ends the server and waits until it is gone.
-    pub(crate) fn stop(self) {
-        self.process.stop();
-    }
-
-    fn log_end(&self) -> String {
-        format!(
-            "; the end of {}:{}",
-            self.log.display(),
-            tail(&self.log, TAIL_LINES)
-        )
     }
 }
 

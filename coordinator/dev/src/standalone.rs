@@ -1,17 +1,17 @@
 //! A Spark Standalone cluster on this machine, in which Libra launches an application for each session.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::guard::{self, Guarded, tail};
 use crate::install::Pyspark;
 use crate::ports::{Ports, get};
+use crate::server::Server;
 use crate::settings::{ALL_WRITERS_USE_PLUGIN, Settings};
-use crate::{POLL_INTERVAL, Stop, lock_file, machine, say};
+use crate::{POLL_INTERVAL, Stop, machine, say};
 
 const MASTER: &str = "org.apache.spark.deploy.master.Master";
 const WORKER: &str = "org.apache.spark.deploy.worker.Worker";
@@ -21,23 +21,20 @@ const UI_PORT: u16 = 8_180;
 const SUBMISSION_PORT: u16 = 6_066;
 const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-const STOP_GRACE: Duration = Duration::from_secs(8);
 /// Cores that the worker offers: enough for a driver and two executors for each of five sessions. This may be more
 /// than the machine has, because these processes are mostly idle.
 const CORES: u32 = 15;
 /// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md. Otherwise they
 /// get 512 MB.
 const MUCH_MEMORY: u64 = 24_000_000_000;
-const TAIL_LINES: usize = 25;
 
 /// A master and a worker.
 pub(crate) struct Standalone {
-    master: Guarded,
-    worker: Guarded,
+    master: Server,
+    worker: Server,
     port: u16,
     ui_port: u16,
     submission_port: u16,
-    log: PathBuf,
     home: PathBuf,
     /// Environment variables that tell the coordinators where the catalog is.
     catalog: Vec<(&'static str, String)>,
@@ -62,12 +59,12 @@ impl Standalone {
         let ui_port = ports.take(UI_PORT, "the master's web page");
         let submission_port = ports.take(SUBMISSION_PORT, "the master's submission server");
         let memory = machine::available_memory().unwrap_or_default() >> 20;
-        let log = folder.join("worker.log");
-        let start = |class: &str, log: &Path, arguments: &[String]| {
+        let worker_port = ports.take(0, "Spark's worker");
+        let start = |name, class: &str, port: u16, log: &str, arguments: &[String]| {
             let mut command = Command::new(pyspark.home.join("bin/spark-class"));
             command
                 .arg(class)
-                .args(["--host", "127.0.0.1"])
+                .args(["--host", "127.0.0.1", "--port", &port.to_string()])
                 .args(arguments)
                 .current_dir(&folder)
                 .env("SPARK_HOME", &pyspark.home)
@@ -78,8 +75,7 @@ impl Standalone {
                 )
                 .env("PYSPARK_PYTHON", &pyspark.python)
                 .env_remove("SPARK_CONF_DIR");
-            let lock = lock_file(&settings.data_dir);
-            guard::start(&command, STOP_GRACE, Some(log), Some(&lock))
+            Server::start(name, command, port, folder.join(log), &settings.data_dir)
         };
         let words = |pairs: &[(&str, String)]| -> Vec<String> {
             let pairs = pairs.iter();
@@ -88,10 +84,7 @@ impl Standalone {
                 .collect()
         };
         say("starting a Standalone cluster of Spark");
-        let master = words(&[
-            ("--port", port.to_string()),
-            ("--webui-port", ui_port.to_string()),
-        ]);
+        let master = words(&[("--webui-port", ui_port.to_string())]);
         let mut worker = words(&[
             ("--webui-port", "0".to_owned()),
             ("--cores", CORES.to_string()),
@@ -100,25 +93,25 @@ impl Standalone {
         ]);
         worker.push(format!("spark://127.0.0.1:{port}"));
         let mut cluster = Self {
-            master: start(MASTER, &folder.join("master.log"), &master)?,
-            worker: start(WORKER, &log, &worker)?,
+            master: start("Spark's master", MASTER, port, "master.log", &master)?,
+            worker: start("Spark's worker", WORKER, worker_port, "worker.log", &worker)?,
             port,
             ui_port,
             submission_port,
-            log,
             home: pyspark.home.clone(),
             catalog: catalog(settings),
         };
         let began = Instant::now();
         while !cluster.has_worker() {
-            cluster.check()?;
+            cluster.master.check()?;
+            cluster.worker.check()?;
             if stop.is_requested() {
                 cluster.stop();
                 return Ok(None);
             }
             if began.elapsed() > START_TIMEOUT {
-                let log = tail(&cluster.log, TAIL_LINES);
-                bail!("the worker did not come to its master{log}");
+                let log = cluster.worker.log_end();
+                bail!("the worker did not come to its master; {log}");
             }
             std::thread::park_timeout(POLL_INTERVAL);
         }
@@ -159,15 +152,10 @@ impl Standalone {
             .is_ok_and(|answer| answer.contains("\"aliveworkers\" : 1"))
     }
 
-    /// Checks that master and worker still run.
-    pub(crate) fn check(&mut self) -> Result<()> {
-        for (name, process) in [("master", &mut self.master), ("worker", &mut self.worker)] {
-            if let Some(status) = process.exit_status()? {
-                let log = tail(&self.log, TAIL_LINES);
-                bail!("Spark's {name} has ended ({status}){log}");
-            }
-        }
-        Ok(())
+    /// Starts master and worker again if they have ended.
+    pub(crate) fn keep_running(&mut self) -> Result<()> {
+        self.master.keep_running()?;
+        self.worker.keep_running()
     }
 
     /// Stops master and worker, and with them all drivers and executors.

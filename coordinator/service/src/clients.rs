@@ -402,6 +402,14 @@ impl Service {
         forwarded.is_some_and(|it| it.boot_id == boot_id && it.left_at_ms == 0)
     }
 
+    /// Whether the statement is queued or running, according to this node's copy of the registry.
+    pub fn is_active(&self, job: JobId) -> bool {
+        self.view(|registry| {
+            let statement = registry.statement(job);
+            statement.is_some_and(|it| !it.state().has_ended())
+        })
+    }
+
     /// Whether the operation still runs but its client has disconnected, according to the registry. If the client is
     /// in fact connected to this node, the node must correct the registry.
     pub fn is_abandoned(&self, job: JobId) -> bool {
@@ -487,6 +495,11 @@ impl Service {
             change: Some(change),
         };
         self.commit(command::Kind::NoteSessionState(note)).await;
+    }
+
+    /// Whether the caller's next statement in the session is refused, because the session has lost a part of its state.
+    pub fn has_unreported_loss(&self, caller: &Caller, id: &SessionId) -> bool {
+        self.view(|registry| registry.has_unreported_loss(id, caller.user.as_str()))
     }
 
     /// What this node knows about the state of a session in Spark.

@@ -190,6 +190,12 @@ impl Registry {
         self.records.session_states.get(id.as_str())
     }
 
+    /// Whether the session has lost state, and this user has not been told. Then the user's next statement is refused.
+    pub fn has_unreported_loss(&self, id: &SessionId, user: &str) -> bool {
+        let session = self.records.sessions.get(id.as_str());
+        session.is_some_and(|session| super::lost_state::unreported_loss(session, user).is_some())
+    }
+
     /// Size of the kept states of all sessions, in bytes.
     pub(super) fn session_state_bytes(&self) -> u64 {
         self.index.state_bytes

@@ -76,6 +76,7 @@ impl Metastore {
         for (key, value) in [
             ("javax.jdo.option.ConnectionURL", url.as_str()),
             ("datanucleus.schema.autoCreateAll", "true"),
+            ("datanucleus.connectionPoolingType", "HikariCP"),
             ("hive.metastore.schema.verification", "false"),
             ("hive.metastore.warehouse.dir", &self.warehouse()),
             ("hive.async.log.enabled", "false"),

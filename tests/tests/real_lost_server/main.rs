@@ -15,24 +15,32 @@ const SCRIPT: &str = concat!(
 
 #[tokio::test]
 async fn real_sessions_outlive_their_spark_servers() -> Result<()> {
-    kill_servers(2).await
+    kill_servers(2, Duration::ZERO).await
 }
 
 #[tokio::test]
 async fn long_real_sessions_outlive_ten_spark_servers() -> Result<()> {
-    kill_servers(10).await
+    kill_servers(10, Duration::ZERO).await
+}
+
+#[tokio::test]
+async fn long_real_a_query_runs_again_when_the_only_server_is_back_after_minutes() -> Result<()> {
+    kill_servers(2, Duration::from_secs(210)).await
 }
 
 /// First drains the server that has the users' sessions, while they run statements. Then kills their server, again and
-/// again. The last time there is no other one, so it starts again.
+/// again. The last time there is no other one, so it starts again after the time `away`.
 #[expect(clippy::print_stdout, reason = "the users print how long they wait")]
-async fn kill_servers(losses: usize) -> Result<()> {
+async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
     let folder = tempfile::tempdir()?;
     // The rows that clients upload are kept beside the tables.
     let tables = folder.path().join("tables").display().to_string();
     let spark = || {
         let spark = SparkServer::builder().with_plugin().runs_python();
-        spark.conf("spark.sql.warehouse.dir", &tables).start()
+        let spark = spark.conf("spark.sql.warehouse.dir", &tables);
+        // Clients then reattach to their queries before the kill, as they do to all that take more than two minutes.
+        let stream_time = "spark.connect.execute.reattachable.senderMaxStreamDuration";
+        spark.conf(stream_time, "1s").start()
     };
     let (mut used, mut other) = try_join(spark(), spark()).await?;
     let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 4);
@@ -64,6 +72,8 @@ async fn kill_servers(losses: usize) -> Result<()> {
             until_up(&node, &other.endpoint()).await?;
             used.kill()?;
         } else {
+            used.kill()?;
+            tokio::time::sleep(away).await;
             used.restart().await?;
         }
         std::fs::write(folder.path().join(loss.to_string()), "")?;

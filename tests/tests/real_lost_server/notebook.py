@@ -41,6 +41,7 @@ SQL = [
     ("DECLARE VARIABLE day DATE DEFAULT DATE'2026-01-02'", "SELECT day", datetime.date(2026, 1, 2)),
     ("CREATE TEMPORARY VIEW changed AS SELECT 1", "SELECT count(*) FROM changed", 1),
     ("ALTER VIEW changed AS SELECT 2", "SELECT * FROM changed", 2),
+    (f"CREATE TEMPORARY TABLE files (n INT) USING csv OPTIONS (path '{FOLDER}/seven.csv')", "SELECT n FROM files", 7),
 ]
 
 
@@ -51,6 +52,7 @@ def end_at_once(*error):
 
 
 sys.excepthook = end_at_once
+(FOLDER / "seven.csv").write_text("7\n")
 
 
 def rest(sql):
@@ -59,6 +61,8 @@ def rest(sql):
         f"{REST}/api/v1/sessions/default/statements?wait=60", body, {"Content-Type": "application/json"}
     )
     statement = json.load(urllib.request.urlopen(request))
+    while statement["state"] in ("queued", "running"):
+        statement = json.load(urllib.request.urlopen(f"{REST}/api/v1/statements/{statement['jobId']}?wait=60"))
     assert statement["state"] == "succeeded", statement
     return "".join(str(value) for row in statement["result"]["rows"] for value in row)
 
@@ -136,6 +140,18 @@ spark.client._plan_compression_threshold = 1000
 spark.sql(f"SELECT '{'x' * 5000}' AS text").createOrReplaceTempView("compressed")
 # The view above keeps the old rows.
 spark.sql("CREATE OR REPLACE TEMPORARY VIEW numbers AS SELECT id FROM range(10)")
+# A view that replaces itself. tests/checks/readme.py has one that hides a table: these servers share no catalog.
+spark.range(1000).createOrReplaceTempView("orders")
+spark.table("orders").filter("id < 100").createOrReplaceTempView("orders")
+spark.table("orders").filter("id % 2 = 0").createOrReplaceTempView("orders")
+spark.sql("SELECT uuid() AS id, plus_one(1) AS two").createOrReplaceTempView("random")
+RANDOM = spark.table("random").collect()
+
+
+def views_have_the_same_rows():
+    assert spark.table("orders").count() == 50
+    assert spark.table("random").collect() == RANDOM
+
 
 SLOW = "reflect('java.lang.Thread', 'sleep', 5000L) = 'null'"
 ends = {}
@@ -144,6 +160,20 @@ spark.conf.set("spark.libra.repeatQueriesWithCode", "true")
 careful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
 # This session has something that cannot be kept.
 forgetful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+
+
+# These sessions have a view that would be another one on the next server.
+asks_sql, asks_columns = (SparkSession.builder.remote(f"sc://{CONNECT}").create() for _ in range(2))
+reattached = threading.Event()
+
+
+def note_reattach(request, call=spark.client._stub.ReattachExecute, **options):
+    if request.last_response_id:
+        reattached.set()
+    return call(request, **options)
+
+
+spark.client._stub.ReattachExecute = note_reattach
 
 
 def error_of(run):
@@ -159,7 +189,15 @@ def read_carefully():
 
 
 def read_slowly():
-    ends["read"] = spark.sql(f"SELECT count(*) AS n FROM range(2) WHERE {SLOW}").collect()[0].n
+    """The schema is as long as a response with rows."""
+    wide = spark.sql(f"SELECT count(*) AS n, 1 AS {'x' * 5000} FROM range(2) WHERE {SLOW}")
+    ends["read"] = wide.collect()[0].n
+
+
+def read_half():
+    rows = careful.range(0, 2, 1, 2).where(f"id = 0 OR {SLOW.replace('5000L', '600000L')}").toLocalIterator()
+    ends["first row"] = next(rows)
+    ends["half"] = error_of(lambda: next(rows))
 
 
 def write_slowly():
@@ -169,6 +207,7 @@ def write_slowly():
 
 
 def read_everything():
+    views_have_the_same_rows()
     for _, query, expected in SQL:
         assert spark.sql(query).collect()[0][0] == expected, query
         assert [user(query) for user in USERS] == [str(expected)] * len(USERS), query
@@ -236,14 +275,25 @@ def work_during_drain():
 spark.range(1).createTempView("dropped")
 spark.sql("DROP VIEW dropped")
 work_during_drain()
+views_have_the_same_rows()
 for loss in range(1, LOSSES + 1):
     ends.clear()
     forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")
     assert stays() == ["global temporary view everywhere"], stays()
-    threads = [threading.Thread(target=run) for run in (read_slowly, read_carefully, write_slowly)]
-    for thread in threads:
+    grows = FOLDER / "grows.csv"
+    grows.write_text("a\n1\n")
+    for session in (asks_sql, asks_columns):
+        session.read.csv(str(grows), header=True).dropna().createOrReplaceTempView("complete")
+    grows.write_text("a,b\n1,\n")
+    cancelled = count("cancelled")
+    threads = [threading.Thread(target=run) for run in (read_half, read_slowly, read_carefully, write_slowly)]
+    threads[0].start()
+    while "first row" not in ends:
+        time.sleep(0.05)
+    reattached.clear()
+    for thread in threads[1:]:
         thread.start()
-    while count("running") < len(threads):
+    while count("running") < len(threads) or not reattached.is_set():
         time.sleep(0.05)
     print("ready", flush=True)
     while not (FOLDER / str(loss)).exists():
@@ -257,6 +307,12 @@ for loss in range(1, LOSSES + 1):
     assert ends["read"] == 2, ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["write"], ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["careful"], ends
+    assert "LIBRA_RESULT_LOST" in ends["half"], ends
+    assert count("cancelled") == cancelled
+    for ask in (lambda: asks_sql.sql("SELECT * FROM complete"), lambda: asks_columns.table("complete").columns):
+        refusal = error_of(ask)
+        assert "LIBRA_SESSION_RESET" in refusal and "view complete" in refusal, refusal
+        assert "TABLE_OR_VIEW_NOT_FOUND" in error_of(ask)
     # The next statement after a loss is refused, once.
     refusal = error_of(forgetful.range(1).collect)
     assert "LIBRA_SESSION_RESET" in refusal and "everywhere" in refusal, refusal

@@ -17,12 +17,13 @@ use libra_proto::registry::StatementAccess;
 use libra_proto::spark::interrupt_request::Interrupt;
 use libra_proto::spark::{
     CloneSessionRequest, CloneSessionResponse, GetStatusRequest, InterruptRequest,
-    InterruptResponse, ReleaseSessionResponse,
+    InterruptResponse, ReattachExecuteRequest, ReleaseSessionResponse,
 };
 use libra_proto::types::JobId;
 use libra_results::live::LiveStatuses;
 use libra_service::{
-    Caller, Credentials, InterruptTarget, Limit, NewClientSession, PoolName, Service, ServiceError,
+    Caller, Credentials, ErrorCode, InterruptTarget, Limit, NewClientSession, PoolName, Service,
+    ServiceError, client_session_id,
 };
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -30,7 +31,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::frames::Messages;
-use super::operations::Operations;
+use super::operations::{OperationStream, Operations, is_reattachable};
 use super::reads::copied_to;
 use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, message, replace_user};
 use super::upstreams::{Upstream, Upstreams};
@@ -70,6 +71,12 @@ fn loss_in(response: &Result<http::Response<Body>, Failure>) -> Option<Status> {
 fn is_about_connection(status: &Status) -> bool {
     let kind = classify(status);
     matches!(kind, SparkErrorKind::Refused | SparkErrorKind::Unreachable)
+}
+
+/// Whether a call has waited in vain for its session to get a Spark server.
+fn has_no_server(response: &Result<http::Response<Body>, Failure>) -> bool {
+    let is_starting = matches!(response, Err(Failure::Refused(error)) if error.code == ErrorCode::SessionStarting);
+    is_starting || loss_in(response).is_some()
 }
 
 /// A call with an authenticated caller, and the connection to the Spark server of the caller's session.
@@ -154,28 +161,60 @@ impl Connect {
             pool: named_pool(&parts.headers)?,
             ..NewClientSession::default()
         };
-        let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
-        let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
-        let call = Call {
-            access: access.clone(),
-            is_unsent: method == Method::ExecutePlan
-                && ids.operation_id.as_deref().is_some_and(is_new),
-            upstream,
-            method,
-            path: parts.uri,
-            headers: parts.headers,
-            rights: self.service.statement_access(&caller),
-            caller,
-            ids,
-            query: None,
+        // With this stream the client counts as connected, also while its session has no server.
+        let (query, stream) = self
+            .query_before_rows(method, &caller, &ids, &first)
+            .unzip();
+        let response = async {
+            let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
+            let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
+            let call = Call {
+                access: access.clone(),
+                is_unsent: method == Method::ExecutePlan
+                    && ids.operation_id.as_deref().is_some_and(is_new),
+                upstream,
+                method,
+                path: parts.uri,
+                headers: parts.headers,
+                rights: self.service.statement_access(&caller),
+                caller,
+                ids,
+                query,
+            };
+            self.send_heartbeat(&call);
+            match method {
+                Method::AddArtifacts => self.add_artifacts(call, first, messages).await,
+                _ if call.upstream.keeps_state => self.dispatch_until_moved(call, first).await,
+                _ => self.dispatch(call, first).await,
+            }
         };
-        self.send_heartbeat(&call);
-        let response = match method {
-            Method::AddArtifacts => self.add_artifacts(call, first, messages).await,
-            _ if call.upstream.keeps_state => self.dispatch_until_moved(call, first).await,
-            _ => self.dispatch(call, first).await,
-        };
+        let response = Box::pin(response).await;
+        if stream.is_some_and(|stream| stream.is_active()) && has_no_server(&response) {
+            // Clients give up after some errors, but they reattach for as long as it takes.
+            return Ok(reattach_response());
+        }
         Ok(until_sent(response?, held))
+    }
+
+    /// If a client reattaches to a query of which it has no row yet, returns the query's request, and opens a stream.
+    fn query_before_rows(
+        &self,
+        method: Method,
+        caller: &Caller,
+        ids: &RequestIds,
+        message: &Bytes,
+    ) -> Option<(Bytes, OperationStream)> {
+        (method == Method::ReattachExecute).then_some(())?;
+        let request = ReattachExecuteRequest::decode(message.clone()).ok()?;
+        let session = client_session_id(caller.user(), &ids.session_id)?;
+        let record = self
+            .service
+            .client_operation(&session, &request.operation_id)
+            .filter(|it| !it.state().has_ended() && caller.may_continue(Some(it)))?;
+        let last_response = request.last_response_id.as_deref();
+        let queries = self.operations.queries();
+        let (query, upstream) = queries.before_rows(JobId(record.job), last_response)?;
+        Some((query, self.operations.open_stream(&record, upstream, None)))
     }
 
     /// Like [`Connect::dispatch`], but if the Spark server is lost, retries until the session is on another server.
@@ -201,8 +240,14 @@ impl Connect {
             // Each attempt commits a change to the registry, so no attempt is made while the server refuses
             // connections.
             loop {
-                if Instant::now() > until {
+                if Instant::now() > until && is_about_connection(&loss) {
                     return response;
+                }
+                if Instant::now() > until {
+                    // After Spark's own error, a client would never use its session again.
+                    return Err(
+                        Status::unavailable("the session moves to another Spark server").into(),
+                    );
                 }
                 sleep(MOVE_PAUSE).await;
                 let (ids, new) = (&call.ids, NewClientSession::default());
@@ -217,28 +262,30 @@ impl Connect {
         }
     }
 
-    /// Runs a query again after its Spark server was lost. Returns the whole response to the client's request. If the
-    /// query takes too long for one call, the response makes the client reattach, and [`Connect::reattach`] continues.
+    /// Runs a query again after its Spark server was lost. Returns the whole response to the client's request. If no
+    /// server is back in time for one call, the response makes the client reattach, and [`Connect::reattach`] continues.
+    /// A client that cannot reattach waits in this call: it would take such a response for an empty result.
     pub(super) fn execute_again(
         &self,
         mut call: Call,
         message: Bytes,
     ) -> BoxFuture<'static, http::Response<Body>> {
         call.is_unsent = false;
+        let call = call.into_execution();
         let connect = self.clone();
         Box::pin(async move {
-            let response = connect
-                .dispatch_until_moved(call.clone(), message.clone())
-                .await;
             let id = call.ids.operation_id.as_deref().unwrap_or_default();
-            if loss_in(&response).is_some()
-                && let Some(record) = connect.service.client_operation(&call.upstream.id, id)
-                && !record.state().has_ended()
-            {
-                let again = connect.execute_again(call, message);
-                connect.operations.keep_query(JobId(record.job), again);
-                return reattach_response();
-            }
+            let response = loop {
+                let response = connect
+                    .dispatch_until_moved(call.clone(), message.clone())
+                    .await;
+                let record = connect.service.client_operation(&call.upstream.id, id);
+                match record.filter(|it| has_no_server(&response) && !it.state().has_ended()) {
+                    Some(record) if is_reattachable(&record) => return reattach_response(),
+                    Some(_) => {}
+                    None => break response,
+                }
+            };
             let access = call.access;
             response.unwrap_or_else(|failure| access.driver_status(repeatable(failure)).into_http())
         })

@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use libra_actors::spark::{MAX_OPERATION_START_TIME, OperationState, SparkError};
+use libra_actors::spark::{
+    MAX_OPERATION_START_TIME, OperationState, SparkError, SparkErrorKind, classify,
+};
 use libra_front::{Failure, POOL, parse_header, statement_tags};
-use libra_proto::registry::{StatementRecord, StatementState};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
-use libra_proto::types::{JobId, PoolName, cannot_set, job_property_set_by};
+use libra_proto::types::{ErrorClass, JobId, PoolName, cannot_set, job_property_set_by};
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, Service, ServiceError};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
@@ -21,7 +23,7 @@ use tonic::body::Body;
 
 use super::call::{Call, Connect, malformed, one_message};
 use super::operations::{
-    OperationId, OperationStream, SentBeforeCommit, is_reattachable, starts_stream,
+    OperationId, OperationStream, SentBeforeCommit, is_reattachable, note_changes, starts_stream,
 };
 use super::plan::{Execution, Kind};
 use super::status;
@@ -31,6 +33,8 @@ use super::watched::{EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, rea
 /// Longest time that one call waits for a slot. The client then continues the wait with a new call, because proxies
 /// abort longer calls.
 const MAX_SLOT_WAIT: Duration = Duration::from_secs(50);
+/// A Spark server that does not answer within this time is slow, not gone.
+const SERVER_CHECK_TIME: Duration = Duration::from_secs(5);
 /// After a client has released an operation, the node waits this long for the commit of the operation's end. Then the
 /// node cancels the operation.
 const END_COMMIT_TIME: Duration = Duration::from_secs(1);
@@ -51,7 +55,11 @@ impl Connect {
         let execution = Execution::read(&message, most);
         let operation_id = call.ids.operation_id.clone().unwrap_or_default();
         let plan = call.with_spark_user(&message, Some(&operation_id))?;
-        let kind = execution.kind;
+        let kind = match execution.kind {
+            // The query may name what is lost. As a statement, it is refused with that reason.
+            Kind::Analysis if self.has_unreported_loss(&call) => Kind::Work,
+            kind => kind,
+        };
         let mut operation = self.operation(&call, execution, operation_id)?;
         if let Some(key) = job_property_set_by(&operation.code) {
             operation.failed = Some(cannot_set(key));
@@ -80,6 +88,7 @@ impl Connect {
                 Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
             }
             Kind::Work | Kind::ResourceProfile => {
+                self.check_server(&call, &operation).await?;
                 if operation.only_reads && call.upstream.keeps_state {
                     call.query = Some(message);
                 }
@@ -101,6 +110,46 @@ impl Connect {
                 }
             }
         }
+    }
+
+    /// Fails if the operation is new and its Spark server is gone. The call then waits for the next server. If the
+    /// statement were stored now, the next server could not know that it has never run.
+    async fn check_server(&self, call: &Call, operation: &ClientOperation) -> Result<(), Status> {
+        let (upstream, id) = (&call.upstream, &operation.operation_id);
+        let endpoints = &self.service.options().endpoints;
+        // A query can run again, so it need not wait for an answer from a server that seems to be there.
+        let is_worth_asking = !operation.only_reads
+            || endpoints.refuses_connections(upstream.client.endpoint().name());
+        if !upstream.keeps_state
+            || !is_worth_asking
+            || self.service.client_operation(&upstream.id, id).is_some()
+        {
+            return Ok(());
+        }
+        let spark = upstream.client.session(&upstream.incarnation);
+        // If an earlier attempt has found no server, this one has just started, and its first answer takes long.
+        let limit = if call.is_unsent {
+            SERVER_CHECK_TIME
+        } else {
+            Duration::MAX
+        };
+        let Ok(Err(error)) = timeout(limit, spark.keep_alive()).await else {
+            return Ok(());
+        };
+        match error.kind {
+            SparkErrorKind::Refused | SparkErrorKind::Unreachable => {
+                Err(Status::unavailable(error.to_string()))
+            }
+            SparkErrorKind::SessionChanged
+            | SparkErrorKind::SessionNotFound
+            | SparkErrorKind::SessionClosed => Err(status::of_spark(&error.error)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn has_unreported_loss(&self, call: &Call) -> bool {
+        let session = &call.upstream.id;
+        call.upstream.keeps_state && self.service.has_unreported_loss(&call.caller, session)
     }
 
     /// Returns the statement that is stored for the operation of a call.
@@ -188,9 +237,14 @@ impl Connect {
     ) -> Result<(Arc<StatementRecord>, Option<OperationStream>), Failure> {
         let (service, operations) = (self.service.clone(), self.operations.clone());
         let (caller, upstream) = (call.caller.clone(), Arc::clone(&call.upstream));
+        let query = call.query.clone();
         let begun = tokio::spawn(async move {
             let record = service.begin_operation(&caller, operation).await?;
             let is_open = !record.state().has_ended();
+            if let Some(query) = query.filter(|_| is_open && is_reattachable(&record)) {
+                let (job, upstream) = (JobId(record.job), Arc::clone(&upstream));
+                operations.queries().keep(job, query, upstream);
+            }
             let stream = is_open.then(|| operations.open_stream(&record, upstream, Some(plan)));
             Ok::<_, ServiceError>((record, stream))
         });
@@ -309,12 +363,14 @@ impl Connect {
             return Err(status::operation_not_found(&request.operation_id).into());
         };
         let job = JobId(record.job);
-        let again = self.operations.take_query(job);
-        if let Some(again) = again.filter(|_| !record.state().has_ended()) {
-            let _connected = self
-                .operations
-                .open_stream(&record, Arc::clone(&call.upstream), None);
-            return Ok(again.await);
+        let last_response = request.last_response_id.as_deref();
+        let queries = self.operations.queries();
+        if let Some(query) = call.query.clone()
+            && !record.state().has_ended()
+            && last_response.is_some_and(|id| queries.is_from_lost_server(job, id, &call.upstream))
+        {
+            // A client that has got any response does not send its request again.
+            return self.execute(call.into_execution(), query).await;
         }
         let is_here = self.service.has_client_here(&record);
         if self.operations.has_plan(job, &call.upstream) && !record.state().has_ended() {
@@ -328,6 +384,13 @@ impl Connect {
         }
         match record.state() {
             StatementState::Queued => Err(status::operation_not_found(&record.operation_id).into()),
+            StatementState::Running if record.waits_again && has_responses => {
+                if call.query.is_some() {
+                    // The session has moved just now. This error makes the call find the new server.
+                    return Err(status::session_changed(&call.ids.session_id).into());
+                }
+                Err(self.end_half_read(job).await.into())
+            }
             // The Spark server was lost. The client sends the operation again.
             StatementState::Running if record.waits_again => {
                 Err(status::operation_not_found(&record.operation_id).into())
@@ -342,6 +405,13 @@ impl Connect {
                         .await;
                 }
                 let response = self.forward(&call, &message).await?;
+                let error = Status::from_header_map(response.headers());
+                let is_unknown =
+                    error.is_some_and(|it| classify(&it) == SparkErrorKind::OperationNotFound);
+                if is_unknown && has_responses && record.has_run_again {
+                    // The statement has got a slot on the next server, but nobody has sent it there.
+                    return Err(self.end_half_read(job).await.into());
+                }
                 if !is_here {
                     let service = self.service.clone();
                     tokio::spawn(async move { service.record_client(job, false).await });
@@ -353,6 +423,16 @@ impl Connect {
             }
             _ => self.forward(&call, &message).await,
         }
+    }
+
+    /// Ends a query that cannot run again after the loss of its Spark server. Returns the error for the client.
+    async fn end_half_read(&self, job: JobId) -> Status {
+        let error = result_lost();
+        let told = status::of_spark(&error);
+        self.service
+            .end_operation(job, StatementState::Failed, Some(error), false, None)
+            .await;
+        told
     }
 
     /// Releases responses of an operation in Spark. A client that releases a whole operation while it is running has
@@ -432,6 +512,13 @@ fn is_ended_by_libra(record: &StatementRecord) -> bool {
     record.started_at_ms == 0 || (has_failed && record.exceeded_limit.is_some())
 }
 
+/// The error of a query whose Spark server was lost, and whose client does not get the result of a second run.
+fn result_lost() -> StatementError {
+    ErrorClass::ResultLost.error(
+        "the Spark server was lost before the client had the whole result. The query has changed nothing: run it again",
+    )
+}
+
 /// Cancels an operation that its client has released, unless the operation ends within a moment. Most released
 /// operations have already succeeded, and only the commit of their end is missing. A node that died may have lost this
 /// commit, so Spark is asked too.
@@ -444,9 +531,17 @@ async fn give_up(
     sleep(END_COMMIT_TIME).await;
     let id = &record.operation_id;
     let now = service.client_operation(&upstream.id, id);
-    if now.is_none_or(|now| now.state().has_ended()) {
+    let Some(now) = now.filter(|now| !now.state().has_ended()) else {
         return;
+    };
+    if now.waits_again && now.has_run_again {
+        // Nobody has cancelled it: the client has stopped waiting for the lost server.
+        let (job, error) = (JobId(now.job), Some(result_lost()));
+        return service
+            .end_operation(job, StatementState::Failed, error, false, None)
+            .await;
     }
+    note_changes(&service, &record, &upstream).await;
     let spark = upstream.client.session(&upstream.incarnation);
     if let Ok(Some(OperationState::Succeeded)) = spark.status(id).await {
         let (job, state) = (JobId(record.job), StatementState::Succeeded);

@@ -19,6 +19,7 @@ mod moved;
 mod operations;
 mod plan;
 mod plan_names;
+mod queries;
 mod query_text;
 mod reads;
 mod recorded;

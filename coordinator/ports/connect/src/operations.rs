@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
 use libra_actors::ports::ProgressReporter as _;
 use libra_actors::spark::{OperationState, SparkError, unknown_changes};
 use libra_actors::statement::end_of_cancelled;
@@ -19,8 +18,8 @@ use libra_service::Service;
 use parking_lot::Mutex;
 use tokio::time::{interval, sleep};
 use tonic::Status;
-use tonic::body::Body;
 
+use super::queries::Queries;
 use super::status;
 use super::upstreams::Upstream;
 use super::watched::{HoldBack, Listener, StreamEvent};
@@ -43,6 +42,7 @@ struct Inner {
     service: Service,
     live: LiveStatuses,
     connected: Mutex<HashMap<JobId, ConnectedOperation>>,
+    queries: Queries,
     /// Number of [`SentBeforeCommit`] permits in use.
     sent_before_commit: AtomicUsize,
     /// For each operation, the last release request that was not forwarded to Spark yet.
@@ -72,8 +72,6 @@ struct ConnectedOperation {
     plan: Option<Plan>,
     /// The Spark session whose ids are in `plan`.
     plan_session_id: String,
-    /// A future that runs the query again after its Spark server was lost. It is kept here until the client reattaches.
-    query: Option<BoxFuture<'static, http::Response<Body>>>,
 }
 
 /// An ExecutePlan request, in parts.
@@ -85,6 +83,7 @@ impl Operations {
             service,
             live,
             connected: Mutex::default(),
+            queries: Queries::default(),
             sent_before_commit: AtomicUsize::new(0),
             releases: Mutex::default(),
         }))
@@ -149,6 +148,7 @@ impl Operations {
         let mut missing = BTreeSet::new();
         loop {
             clock.tick().await;
+            self.0.queries.retain(|job| self.0.service.is_active(job));
             let here = |(job, operation): (&JobId, &ConnectedOperation)| {
                 (operation.streams > 0).then_some(*job)
             };
@@ -170,18 +170,8 @@ impl Operations {
         }
     }
 
-    /// Keeps the next attempt to run a query, until its client reattaches.
-    pub(super) fn keep_query(&self, job: JobId, again: BoxFuture<'static, http::Response<Body>>) {
-        if let Some(operation) = self.0.connected.lock().get_mut(&job) {
-            operation.query = Some(again);
-        }
-    }
-
-    pub(super) fn take_query(
-        &self,
-        job: JobId,
-    ) -> Option<BoxFuture<'static, http::Response<Body>>> {
-        self.0.connected.lock().get_mut(&job)?.query.take()
+    pub(super) fn queries(&self) -> &Queries {
+        &self.0.queries
     }
 
     /// Removes and returns the operation's plan, if this node has it and has not sent it yet.
@@ -219,12 +209,16 @@ impl Operations {
         tokio::spawn(async move {
             if is_reattachable(&record) {
                 sleep(REATTACH_TIMEOUT).await;
-            } else if has_succeeded(&record, &upstream).await {
-                operations.forget(job, generation);
+            } else {
                 let service = &operations.0.service;
-                return service
-                    .end_operation(job, StatementState::Succeeded, None, false, None)
-                    .await;
+                let has_succeeded = has_succeeded(&record, &upstream).await;
+                note_changes(service, &record, &upstream).await;
+                if has_succeeded {
+                    operations.forget(job, generation);
+                    return service
+                        .end_operation(job, StatementState::Succeeded, None, false, None)
+                        .await;
+                }
             }
             if operations.forget(job, generation) {
                 operations.0.service.record_client(job, true).await;
@@ -240,6 +234,20 @@ impl Operations {
             all.remove(&job);
         }
         is_same
+    }
+}
+
+/// Records what an operation has changed in its session, if its client has not waited for the last response.
+pub(super) async fn note_changes(service: &Service, record: &StatementRecord, upstream: &Upstream) {
+    let forwarded = record.forwarded.as_ref();
+    if !upstream.keeps_state || forwarded.is_some_and(|it| it.leaves_session_unchanged) {
+        return;
+    }
+    let known = service.session_state(&upstream.id);
+    let spark = upstream.client.session(&upstream.incarnation);
+    // After an error, the next statement that changes the session reports these changes too.
+    if let Ok(changes) = spark.state_changes(known.as_deref()).await {
+        service.note_session_state(&upstream.id, changes).await;
     }
 }
 
@@ -281,6 +289,11 @@ impl OperationStream {
         JobId(self.record.job)
     }
 
+    /// Whether the operation's statement has not ended.
+    pub(super) fn is_active(&self) -> bool {
+        self.operations.0.service.is_active(self.job())
+    }
+
     /// Starts to commit the end of the operation. Some versions of Spark cannot be asked afterwards how an operation
     /// has ended. For these versions, the client must not get the last response before the commit.
     ///
@@ -290,6 +303,7 @@ impl OperationStream {
         self.has_ended = true;
         let Inner { service, live, .. } = &*self.operations.0;
         live.clear(self.job());
+        self.operations.0.queries.remove(self.job());
         let (job, limits, service) = (self.job(), service.clone(), service.clone());
         let (record, upstream) = (Arc::clone(&self.record), Arc::clone(&self.upstream));
         let is_cancelled = state == StatementState::Cancelled;
@@ -355,6 +369,11 @@ impl OperationStream {
 impl Listener for OperationStream {
     fn on_event(&mut self, event: StreamEvent) -> Option<HoldBack> {
         match event {
+            StreamEvent::BeforeRows(response) => {
+                let queries = &self.operations.0.queries;
+                queries.note_response(self.job(), response, &self.upstream);
+                None
+            }
             StreamEvent::Progress(done, all) => {
                 let job = self.job();
                 self.operations.0.live.progress(job, done, all);

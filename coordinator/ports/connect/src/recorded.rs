@@ -9,8 +9,8 @@ use libra_proto::spark::ConfigRequest;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::types::{cannot_set, is_job_property};
 use prost::Message as _;
-use tonic::Status;
 use tonic::body::Body;
+use tonic::{Code, Status};
 use uuid::Uuid;
 
 use super::call::{Call, Connect, malformed};
@@ -23,7 +23,8 @@ use super::status;
 const MAX_INLINE_BYTES: usize = 1 << 20;
 
 impl Connect {
-    /// Forwards a plan for analysis. The call becomes a statement only if the analysis may write.
+    /// Forwards a plan for analysis. The call becomes a statement only if the analysis may write, or if it fails after
+    /// the session has lost state. The registry then refuses the statement, and names what is lost.
     pub(super) async fn analyze(
         &self,
         call: Call,
@@ -36,7 +37,12 @@ impl Connect {
                 // node may not know these grants yet.
                 self.service.read_index(&call.caller).await?;
             }
-            return self.forward(&call, &message).await;
+            let response = self.forward(&call, &message).await?;
+            let status = Status::from_header_map(response.headers());
+            let has_failed = status.is_some_and(|status| status.code() != Code::Ok);
+            if !has_failed || !self.has_unreported_loss(&call) {
+                return Ok(response);
+            }
         }
         let most = self.service.config().limits.code_bytes;
         let analysis = Execution::read_analysis(&message, most);

@@ -55,7 +55,11 @@ pub(super) fn ended(record: &StatementRecord) -> Status {
         None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
             "the operation has succeeded, but its responses are on a Spark server that the session has left",
         )),
-        Some(error) if record.state() != StatementState::Cancelled => of_spark(error),
+        // Libra's errors can quote Spark. Clients search the whole message for these classes, and hide the real error.
+        Some(error) if record.state() != StatementState::Cancelled => of_spark(&StatementError {
+            message: error.message.replace("INVALID_HANDLE.", ""),
+            ..error.clone()
+        }),
         _ => of_spark(&StatementError {
             error_class: "OPERATION_CANCELED".to_owned(),
             sql_state: "HY008".to_owned(),
@@ -95,6 +99,19 @@ mod tests {
     use libra_actors::spark::{SparkErrorKind, classify};
 
     use super::*;
+
+    #[test]
+    fn a_client_does_not_take_the_reason_of_an_error_for_the_error() {
+        let reason = "the server was lost: [INVALID_HANDLE.SESSION_NOT_FOUND]";
+        let record = StatementRecord {
+            state: StatementState::Failed.into(),
+            error: Some(ErrorClass::OutcomeUnknown.error(reason)),
+            ..StatementRecord::default()
+        };
+        let status = ended(&record);
+        assert!(status.message().contains("LIBRA_OUTCOME_UNKNOWN"));
+        assert!(!status.message().contains("INVALID_HANDLE"), "{status}");
+    }
 
     #[test]
     fn clients_take_the_errors_for_those_of_spark() {

@@ -19,14 +19,20 @@ use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Longer responses are not decoded: they contain rows.
+/// Longer responses are not decoded: they contain rows. The exception is the schema of a result with many columns.
 const MAX_EVENT_BYTES: usize = 4 << 10;
+/// A response begins with the field `session_id`, a UUID: its tag, its length and 36 bytes. The next tag follows.
+const HEAD_BYTES: usize = 39;
+/// The tag of the field `schema`, which has the number 7.
+const SCHEMA_TAG: u8 = 0x3a;
 /// Number of bytes before each gRPC message: a flag, and the message's length.
 const PREFIX_BYTES: usize = 5;
 
 /// An event of an operation.
 #[derive(Debug)]
 pub(super) enum StreamEvent {
+    /// The id of a response that has no rows, and has come before all rows of its stream.
+    BeforeRows(String),
     /// Number of completed tasks, and of all tasks known so far.
     Progress(u64, u64),
     /// The operation has started a streaming query.
@@ -125,13 +131,16 @@ impl<L: Listener> WatchedBody<L> {
         if let Some(data) = frame.data_ref() {
             let mut wait = None;
             let (listener, has_rows) = (&mut self.listener, &mut self.has_rows);
-            self.messages.read(data.clone(), |message| {
-                let response = ExecutePlanResponse::decode(message).ok();
-                let Some(content) = response.and_then(|response| response.response_type) else {
+            self.messages.read(data.clone(), |message, after_long| {
+                let Ok(response) = ExecutePlanResponse::decode(message) else {
                     return;
                 };
-                *has_rows |= matches!(content, ResponseType::ArrowBatch(_));
-                if let Some(event) = event_of(content) {
+                let content = response.response_type;
+                *has_rows |= matches!(content, Some(ResponseType::ArrowBatch(_)));
+                if !*has_rows && !after_long {
+                    listener.on_event(StreamEvent::BeforeRows(response.response_id));
+                }
+                if let Some(event) = content.and_then(event_of) {
                     wait = listener.on_event(event).or(wait.take());
                 }
             });
@@ -278,16 +287,18 @@ fn event_of(content: ResponseType) -> Option<StreamEvent> {
     }
 }
 
-/// Splits a gRPC stream into messages. Collects only the bytes of short messages.
+/// Splits a gRPC stream into messages. Collects only the bytes of short messages and of schemas.
 #[derive(Debug, Default)]
 struct MessageScanner {
     prefix: Vec<u8>,
     /// Bytes of the current message that have not arrived yet.
     left: usize,
-    /// The bytes of the current message that have arrived, if the message is short.
-    short: Vec<u8>,
-    is_short: bool,
-    /// Whether a long message has begun. The scanner does not collect the bytes of long messages.
+    /// The bytes of the current message that have arrived, if it is collected.
+    collected: Vec<u8>,
+    is_collected: bool,
+    /// Whether the current message is long, and too little of it has arrived to tell whether it is a schema.
+    lacks_head: bool,
+    /// Whether a message has begun that is not collected.
     has_long: bool,
 }
 
@@ -297,7 +308,8 @@ impl MessageScanner {
         self.prefix.is_empty() && self.left == 0
     }
 
-    fn read(&mut self, mut data: Bytes, mut whole: impl FnMut(&[u8])) {
+    /// `whole` gets each collected message, and whether a message that was not collected has come before it.
+    fn read(&mut self, mut data: Bytes, mut whole: impl FnMut(&[u8], bool)) {
         while !data.is_empty() {
             if self.left == 0 {
                 let missing = PREFIX_BYTES - self.prefix.len();
@@ -308,18 +320,29 @@ impl MessageScanner {
                 }
                 let length = (&self.prefix[1..]).get_u32();
                 self.left = usize::try_from(length).unwrap_or(usize::MAX);
-                self.is_short = self.left <= MAX_EVENT_BYTES && self.prefix[0] == 0;
-                self.has_long |= !self.is_short;
+                self.is_collected = self.prefix[0] == 0;
+                self.lacks_head = self.is_collected && self.left > MAX_EVENT_BYTES;
+                self.has_long |= !self.is_collected;
                 self.prefix.clear();
-                self.short.clear();
+                self.collected.clear();
             }
-            let part = data.split_to(self.left.min(data.len()));
+            let wanted = if self.lacks_head {
+                HEAD_BYTES - self.collected.len()
+            } else {
+                self.left
+            };
+            let part = data.split_to(wanted.min(data.len()));
             self.left -= part.len();
-            if self.is_short {
-                self.short.extend_from_slice(&part);
-                if self.left == 0 {
-                    whole(&self.short);
-                }
+            if self.is_collected {
+                self.collected.extend_from_slice(&part);
+            }
+            if self.lacks_head && self.collected.len() == HEAD_BYTES {
+                self.lacks_head = false;
+                self.is_collected = matches!(self.collected[..], [0x0a, 36, .., SCHEMA_TAG]);
+                self.has_long |= !self.is_collected;
+            }
+            if self.is_collected && self.left == 0 {
+                whole(&self.collected, self.has_long);
             }
         }
     }

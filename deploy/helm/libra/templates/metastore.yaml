@@ -81,6 +81,9 @@ spec:
             - hive.metastore.schema.verification=false
             - --hiveconf
             - hive.metastore.warehouse.dir={{ include "libra.warehouse" $ }}
+            # Spark's jars lack the default pool, BoneCP. With that, each DROP SCHEMA reports an error.
+            - --hiveconf
+            - datanucleus.connectionPoolingType=HikariCP
             # Spark's jars lack what asynchronous logs need.
             - --hiveconf
             - hive.async.log.enabled=false

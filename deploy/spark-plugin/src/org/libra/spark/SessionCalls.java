@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.google.common.cache.CacheBuilder;
@@ -27,6 +28,7 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.execution.command.AddArchivesCommand;
 import org.apache.spark.sql.execution.command.AddFilesCommand;
 import org.apache.spark.sql.execution.command.AddJarsCommand;
+import org.apache.spark.sql.execution.command.CreateFunctionCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
@@ -34,29 +36,25 @@ import scala.Option;
 
 /**
  * The calls that create objects of which Spark does not keep the definition: views of DataFrames and of files, and
- * functions with code of the client. They are repeated as they came.
+ * functions with code of the client or of a class. They are repeated as they came.
  */
 final class SessionCalls {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final int MAX_NOTED = 1_000;
   /** A call can wait this long for its end while other statements of the session end. */
   private static final Duration NOTED_FOR = Duration.ofMinutes(10);
-  /** Only SQL with these words is parsed. */
-  private static final Pattern WORTH_PARSING =
-      Pattern.compile("\\b(?:TEMP(?:ORARY)?\\s+VIEW|ADD\\s+(?:JAR|FILE|ARCHIVE)S?)\\b", Pattern.CASE_INSENSITIVE);
-
-  /**
-   * A call.
-   *
-   * @param value what {@link #repeat} needs
-   * @param text all names that the call may contain, in lower case
-   */
-  record Call(String value, String text) {}
+  private static final Pattern CREATE = word("CREATE");
+  private static final Pattern TEMPORARY = word("TEMP|TEMPORARY");
+  private static final Pattern ADD = word("ADD");
+  private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
+  /** These find in scripts and in the texts of {@code EXECUTE IMMEDIATE} what the parser finds in other statements. */
+  private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
+  private static final Pattern GLOBAL_VIEW = word("GLOBAL\\s+TEMP(?:ORARY)?\\s+VIEW\\s+`?(\\w+)");
 
   private final SessionHolder holder;
   /** By kind and name. A call that fails creates nothing, so nobody takes it. */
-  private final Map<String, Call> noted =
-      CacheBuilder.newBuilder().maximumSize(MAX_NOTED).expireAfterWrite(NOTED_FOR).<String, Call>build().asMap();
+  private final Map<String, ObjectNode> noted =
+      CacheBuilder.newBuilder().maximumSize(MAX_NOTED).expireAfterWrite(NOTED_FOR).<String, ObjectNode>build().asMap();
   /** The global temporary views that the session has tried to create. */
   private final Set<String> globalViews = ConcurrentHashMap.newKeySet();
   /** What cannot be kept, with the reason. */
@@ -66,25 +64,33 @@ final class SessionCalls {
     this.holder = holder;
   }
 
-  private static Call of(Command command) {
-    String value = JSON.createObjectNode().put("command", command.toByteArray()).toString();
-    return new Call(value, text(value));
+  private static Pattern word(String words) {
+    return Pattern.compile("\\b(?:" + words + ")\\b", Pattern.CASE_INSENSITIVE);
   }
 
-  private static Call of(String sql) {
-    String value = JSON.createObjectNode().put("sql", sql).toString();
-    return new Call(value, text(value));
+  private static ObjectNode of(Command command) {
+    return JSON.createObjectNode().put("command", command.toByteArray());
   }
 
-  /** The names in a call, as far as they matter. */
-  static String text(String value) {
+  private static ObjectNode of(String sql) {
+    return JSON.createObjectNode().put("sql", sql);
+  }
+
+  /** What a call depends on. {@code name} is that of its object, {@code value} that of its entry in the log. */
+  static SessionLog.Call dependencies(String name, String value) {
     try {
-      ObjectNode json = (ObjectNode) JSON.readTree(value);
-      String text =
-          json.has("sql")
-              ? json.path("sql").asText()
-              : new String(json.path("command").binaryValue(), StandardCharsets.UTF_8);
-      return text.toLowerCase(Locale.ROOT);
+      JsonNode json = JSON.readTree(value);
+      StringBuilder text =
+          new StringBuilder(
+              json.has("sql")
+                  ? json.path("sql").asText()
+                  : new String(json.path("command").binaryValue(), StandardCharsets.UTF_8));
+      boolean readsPredecessor = false;
+      for (JsonNode view : json.path("fingerprint").path("views")) {
+        text.append(' ').append(view.asText());
+        readsPredecessor |= view.asText().equalsIgnoreCase(name);
+      }
+      return new SessionLog.Call(text.toString().toLowerCase(Locale.ROOT), readsPredecessor);
     } catch (IOException error) {
       throw new IllegalArgumentException("not a call: " + value, error);
     }
@@ -92,7 +98,13 @@ final class SessionCalls {
 
   /** False if {@link #note} certainly finds nothing in the plan. */
   static boolean mayCreate(Plan plan) {
-    return !plan.hasRoot() || WORTH_PARSING.matcher(plan.getRoot().getSql().getQuery()).find();
+    return !plan.hasRoot() || isWorthParsing(plan.getRoot().getSql().getQuery());
+  }
+
+  /** The words are found one by one, because comments can stand between them. */
+  private static boolean isWorthParsing(String sql) {
+    return (TEMPORARY.matcher(sql).find() && CREATE.matcher(sql).find())
+        || (ADD.matcher(sql).find() && FILE.matcher(sql).find());
   }
 
   @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
@@ -113,9 +125,9 @@ final class SessionCalls {
       case CREATE_DATAFRAME_VIEW -> {
         CreateDataFrameViewCommand view = command.getCreateDataframeView();
         if (view.getIsGlobal()) {
-          globalViews.add(view.getName());
+          globalViews.add(unquoted(view.getName()));
         } else {
-          note("view", view.getName(), of(command));
+          note("view", unquoted(view.getName()), of(command));
         }
       }
       case REGISTER_FUNCTION -> note("function", command.getRegisterFunction().getFunctionName(), of(command));
@@ -128,16 +140,31 @@ final class SessionCalls {
       case REGISTER_DATA_SOURCE ->
           lost.put("data source " + command.getRegisterDataSource().getName(), "Spark cannot hand it over");
       case CHECKPOINT_COMMAND -> lost.put("checkpoints", "their rows are on the server");
-      case STREAMING_QUERY_LISTENER_BUS_COMMAND ->
-          lost.put("listeners of streaming queries", "they belong to the server");
+      case STREAMING_QUERY_LISTENER_BUS_COMMAND -> noteListeners();
+      case STREAMING_QUERY_MANAGER_COMMAND -> {
+        if (command.getStreamingQueryManagerCommand().hasAddListener()) {
+          noteListeners();
+        }
+      }
+      case CREATE_RESOURCE_PROFILE_COMMAND -> lost.put("resource profiles", "they belong to the server; build them again");
       case ML_COMMAND -> lost.put("models", "they are in the server's memory; save them");
       default -> {}
     }
   }
 
-  /** Of all SQL, only views of files have to be repeated. Global views and added files cannot be kept. */
+  /** The name that Spark gives to the view of a DataFrame. */
+  private String unquoted(String name) {
+    try {
+      return name.contains("`") ? holder.session().sessionState().sqlParser().parseTableIdentifier(name).table() : name;
+    } catch (Exception unreadable) {
+      // The client gets Spark's own error.
+      return name;
+    }
+  }
+
+  /** Of all SQL, only views of files and functions of classes have to be repeated. Global views and added files cannot be kept. */
   private void noteSql(String sql) {
-    if (!WORTH_PARSING.matcher(sql).find()) {
+    if (!isWorthParsing(sql)) {
       return;
     }
     try {
@@ -148,20 +175,35 @@ final class SessionCalls {
         globalViews.add(view.tableIdent().table());
       } else if (plan instanceof CreateViewCommand view && view.viewType() == GlobalTempView$.MODULE$) {
         globalViews.add(view.name().table());
+      } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
+        note("function", function.identifier().funcName(), of(sql));
       } else if (plan instanceof AddJarsCommand || plan instanceof AddFilesCommand || plan instanceof AddArchivesCommand) {
-        lost.put("files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
+        noteAddedFiles();
+      } else if (plan.nodeName().matches("CompoundBody|.*ExecuteImmediate.*")) {
+        GLOBAL_VIEW.matcher(sql).results().forEach(view -> globalViews.add(view.group(1)));
+        if (ADDS_FILES.matcher(sql).find()) {
+          noteAddedFiles();
+        }
       }
     } catch (Exception unreadable) {
       // The client gets Spark's own error.
     }
   }
 
-  private void note(String kind, String name, Call call) {
+  private void noteListeners() {
+    lost.put("listeners of streaming queries", "they belong to the server");
+  }
+
+  private void noteAddedFiles() {
+    lost.put("files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
+  }
+
+  private void note(String kind, String name, ObjectNode call) {
     noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
   }
 
   /** The call that has created the object. Null if there was none. */
-  Call take(String kind, String name) {
+  ObjectNode take(String kind, String name) {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
@@ -174,11 +216,12 @@ final class SessionCalls {
       boolean exists = holder.session().sessionState().catalog().getRawGlobalTempView(name).isDefined();
       log.setLoss("global temporary view " + name, exists ? "it belongs to the server" : null);
     }
+    boolean hasPipelines = holder.dataflowGraphRegistry().getAllDataflowGraphs().nonEmpty();
+    log.setLoss("pipelines", hasPipelines ? "they belong to the server; define them again" : null);
   }
 
   /** Makes a call again. */
-  void repeat(String value) throws Exception {
-    ObjectNode json = (ObjectNode) JSON.readTree(value);
+  void repeat(JsonNode json) throws Exception {
     SparkSession session = holder.session();
     if (json.has("sql")) {
       session.sql(json.path("sql").asText());

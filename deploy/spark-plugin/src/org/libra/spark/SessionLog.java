@@ -21,7 +21,7 @@ final class SessionLog {
   /** The kind of an entry that names what a session loses with its server. */
   static final String LOST = "lost";
   /** The objects that each later call can depend on, although it does not name them. */
-  private static final Set<String> AMBIENT = Set.of("setting", "schema");
+  private static final Set<String> AMBIENT = Set.of("setting", "schema", "path");
 
   /**
    * One change of an object.
@@ -29,18 +29,26 @@ final class SessionLog {
    * @param number rises with each change
    * @param kind the kind of object, such as {@code view}
    * @param value its new definition; empty if it was removed
-   * @param call the text of the call that created the object, as far as names are concerned. Null if Spark resolves the
-   *     names in the definition only when the object is used
+   * @param call the call that created the object. Null if Spark resolves the names in the definition only when the object
+   *     is used
    */
-  record Entry(long number, String kind, String name, String value, String call) {
+  record Entry(long number, String kind, String name, String value, Call call) {
     String object() {
       return kind + " " + name;
     }
 
     private boolean mentions(Entry other) {
-      return AMBIENT.contains(other.kind) || call.contains(other.name.toLowerCase(Locale.ROOT));
+      return AMBIENT.contains(other.kind) || call.text.contains(other.name.toLowerCase(Locale.ROOT));
     }
   }
+
+  /**
+   * What a call depends on.
+   *
+   * @param text all names that the call may contain, in lower case
+   * @param readsPredecessor whether the call has created a view from the view that it replaced
+   */
+  record Call(String text, boolean readsPredecessor) {}
 
   private final List<Entry> entries = new ArrayList<>();
   private long last;
@@ -60,7 +68,7 @@ final class SessionLog {
     return last;
   }
 
-  void add(String kind, String name, String value, String call) {
+  void add(String kind, String name, String value, Call call) {
     last++;
     entries.add(new Entry(last, kind, name, value, call));
     removeUnused();
@@ -83,7 +91,7 @@ final class SessionLog {
       Entry entry = entries.get(i);
       Entry later = next.get(entry.object());
       boolean canBeNeeded = !entry.kind.equals(LOST);
-      if (later == null || (canBeNeeded && calls.stream().anyMatch(call -> call.number < later.number && depends(call, entry)))) {
+      if (later == null || (canBeNeeded && isNeeded(entry, later, calls))) {
         used.add(entry);
         next.put(entry.object(), entry);
         if (entry.call != null) {
@@ -93,6 +101,12 @@ final class SessionLog {
     }
     entries.retainAll(used);
     removeNeedlessRemovals();
+  }
+
+  /** Whether one of the calls needs an entry that {@code later} has replaced. {@code later} itself can be that call. */
+  private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
+    return (later.call != null && later.call.readsPredecessor)
+        || calls.stream().anyMatch(call -> call.number < later.number && depends(call, entry));
   }
 
   /** Nothing has to be removed that no earlier entry creates. But settings and the schema exist in a new session too. */
@@ -111,6 +125,7 @@ final class SessionLog {
   /** Whether the call needs an object as it was then. What it names can itself refer to others by name. */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)
+        || call.call.readsPredecessor
         || entries.stream()
             .filter(entry -> !AMBIENT.contains(entry.kind) && !entry.object().equals(call.object()))
             .anyMatch(call::mentions);

@@ -18,6 +18,9 @@ import java.util.TreeMap;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistryBase;
+import org.apache.spark.sql.catalyst.analysis.TableFunctionRegistry$;
 import org.apache.spark.sql.catalyst.catalog.CatalogFunction;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -33,6 +36,7 @@ import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
 import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -43,11 +47,13 @@ import scala.Option;
 import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** The objects that belong to a session alone: settings, temporary views, temporary functions, variables, the schema. */
+/** The objects that belong to a session alone: settings, temporary views, temporary functions, variables, schema and path. */
 final class SessionObjects {
   private static final ObjectMapper JSON = new ObjectMapper();
   /** What Spark shows as the class of functions whose bodies are SQL. */
   private static final String SQL_FUNCTION = "sqlFunction.";
+  /** What Spark shows as the source of functions from {@code CREATE FUNCTION … AS 'class'}. */
+  private static final String CLASS_FUNCTION = "hive";
 
   /**
    * An object of a session.
@@ -55,7 +61,16 @@ final class SessionObjects {
    * @param identity equal to that of an earlier call only if the object has not changed since
    * @param definition all that is needed to create it again, as JSON. Null if Spark no longer has that
    */
-  record Found(Object identity, Supplier<String> definition) {}
+  record Found(Object identity, Supplier<String> definition) {
+    /** What {@link #compare} needs to tell whether a repeated call has created an equal object. Null if it always does. */
+    JsonNode fingerprint() {
+      if (identity instanceof TemporaryViewRelation view) {
+        return ViewFingerprint.of(view.plan().get());
+      }
+      boolean isClass = identity instanceof ExpressionInfo function && function.getSource().equals(CLASS_FUNCTION);
+      return isClass ? JSON.createObjectNode().put("class", ((ExpressionInfo) identity).getClassName()) : null;
+    }
+  }
 
   private final SparkSession session;
 
@@ -81,26 +96,68 @@ final class SessionObjects {
     List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
     schema.addAll(Arrays.asList(catalogs().currentNamespace()));
     found.put(List.of("schema", ""), new Found(schema, () -> json(schema)));
+    List<List<?>> path = SessionPath.of(catalogs());
+    if (path != null) {
+      found.put(List.of("path", ""), new Found(path, () -> json(path)));
+    }
     for (Map.Entry<String, VariableDefinition> variable : variables().entrySet()) {
       VariableDefinition definition = variable.getValue();
       found.put(List.of("variable", variable.getKey()), new Found(definition, () -> describe(definition)));
     }
-    for (FunctionIdentifier function : CollectionConverters.asJava(catalog().listTemporaryFunctions())) {
-      Option<ExpressionInfo> info = catalog().lookupBuiltinOrTempFunction(function.funcName());
-      boolean isTable = info.isEmpty();
-      if (isTable) {
-        info = catalog().lookupBuiltinOrTempTableFunction(function.funcName());
-      }
-      if (info.isDefined()) {
-        ExpressionInfo known = info.get();
-        found.put(List.of("function", function.funcName()), new Found(known, () -> describe(known)));
-      }
-    }
+    functions(session.sessionState().functionRegistry(), FunctionRegistry$.MODULE$.builtin())
+        .forEach((name, function) -> found.put(List.of("function", name), new Found(function, () -> describe(function))));
+    functions(session.sessionState().tableFunctionRegistry(), TableFunctionRegistry$.MODULE$.builtin())
+        .forEach(
+            (name, function) -> {
+              // Spark allows a function and a table function of one name. The log has room for one, and names the other.
+              if (found.putIfAbsent(List.of("function", name), new Found(function, () -> describe(function))) != null) {
+                found.put(List.of("table function", name), new Found(function, () -> null));
+              }
+            });
     synchronized (catalog()) {
       CollectionConverters.asJava(catalog().tempViews())
           .forEach((name, view) -> found.put(List.of("view", name), new Found(view, () -> describe(view))));
     }
     return found;
+  }
+
+  /** The temporary functions. Spark's own list lacks those that have the name of a built-in function. */
+  private static Map<String, ExpressionInfo> functions(FunctionRegistryBase<?> all, FunctionRegistryBase<?> builtIn) {
+    Map<String, ExpressionInfo> found = new TreeMap<>();
+    for (FunctionIdentifier name : CollectionConverters.asJava(all.listFunction())) {
+      if (name.database().isEmpty() || name.unquotedString().startsWith("system.session.")) {
+        Option<ExpressionInfo> function = all.lookupFunction(name);
+        if (function.isDefined() && !function.equals(builtIn.lookupFunction(name))) {
+          found.put(name.funcName(), function.get());
+        }
+      }
+    }
+    return found;
+  }
+
+  /**
+   * Checks that a repeated call has created an object that is equal to the lost one. First gives a view its old seeds.
+   *
+   * @param fingerprint that of the lost object. It is missing if an earlier release of the plug-in has noted the call
+   * @throws IllegalStateException if the objects differ
+   */
+  void compare(String kind, String name, JsonNode fingerprint) {
+    if (!kind.equals("view")) {
+      if (fingerprint.isObject() && !fingerprint.equals(all().get(List.of(kind, name)).fingerprint())) {
+        throw new IllegalStateException("it would have another class");
+      }
+      return;
+    }
+    TemporaryViewRelation view = catalog().getRawTempView(name).get();
+    LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
+    // That release has forgotten each view that was replaced by a view of itself. The call then reads the table.
+    if (fingerprint.isMissingNode() && ViewFingerprint.readsTable(plan, name)) {
+      throw new IllegalStateException("it may have been made from an earlier view of this name, which was not kept");
+    }
+    if (fingerprint.isObject() && !ViewFingerprint.matches(plan, fingerprint)) {
+      throw new IllegalStateException("it could have other rows or columns, because what it reads has changed since it was created");
+    }
+    putView(name, new TemporaryViewRelation(view.tableMeta(), Option.apply(plan)));
   }
 
   /** Creates or replaces an object. An empty definition removes it. */
@@ -120,6 +177,7 @@ final class SessionObjects {
         catalogs().setCurrentCatalog(names.get(0));
         catalogs().setCurrentNamespace(names.subList(1, names.size()).toArray(String[]::new));
       }
+      case "path" -> SessionPath.set(catalogs(), json);
       case "variable" -> {
         if (isRemoval) {
           catalogs().tempVariableManager().remove(CollectionConverters.asScala(List.of(name)).toSeq());
@@ -127,21 +185,34 @@ final class SessionObjects {
           catalogs().tempVariableManager().create(CollectionConverters.asScala(List.of(name)).toSeq(), variable(json), true);
         }
       }
-      case "function" -> {
+      case "function", "view" -> {
         if (isRemoval) {
-          catalog().dropTempFunction(name, true);
-        } else {
+          drop(kind, name);
+        } else if (kind.equals("function")) {
           register(name, definition);
-        }
-      }
-      case "view" -> {
-        if (isRemoval) {
-          catalog().dropTempView(name);
         } else {
-          catalog().createTempView(name, view(name, json), true);
+          putView(name, view(name, json));
         }
       }
       default -> throw new IllegalArgumentException("unknown kind of object: " + kind);
+    }
+  }
+
+  /** Removes a view or a function, if it exists. */
+  void drop(String kind, String name) {
+    if (kind.equals("function")) {
+      catalog().dropTempFunction(name, true);
+      return;
+    }
+    synchronized (catalog()) {
+      catalog().tempViews().remove(name);
+    }
+  }
+
+  /** Spark's own method changes the case of the name, according to a setting that may have changed since. */
+  private void putView(String name, TemporaryViewRelation view) {
+    synchronized (catalog()) {
+      catalog().tempViews().put(name, view);
     }
   }
 
@@ -155,8 +226,14 @@ final class SessionObjects {
     json.put("text", table.viewText().get());
     json.put("schema", table.schema().json());
     json.put("sparkVersion", table.createVersion());
+    json.put("collation", orNull(table.collation()));
+    json.put("comment", orNull(table.comment()));
     json.set("properties", JSON.valueToTree(new TreeMap<>(CollectionConverters.asJava(table.properties()))));
     return json.toString();
+  }
+
+  private static String orNull(Option<String> text) {
+    return text.isDefined() ? text.get() : null;
   }
 
   private static TemporaryViewRelation view(String name, JsonNode json) {
@@ -168,6 +245,8 @@ final class SessionObjects {
     fields.put("storage", CatalogStorageFormat.empty());
     fields.put("schema", DataType.fromJson(json.path("schema").asText()));
     fields.put("viewText", Option.apply(json.path("text").asText()));
+    fields.put("collation", Option.apply(json.path("collation").textValue()));
+    fields.put("comment", Option.apply(json.path("comment").textValue()));
     fields.put("createVersion", json.path("sparkVersion").asText());
     fields.put("properties", Map$.MODULE$.from(CollectionConverters.asScala(properties)));
     return new TemporaryViewRelation(CaseClass.create(CatalogTable.class, fields), Option.empty());
@@ -175,7 +254,7 @@ final class SessionObjects {
 
   /** Null for a function that has no text: a client or a jar has its code. */
   private static String describe(ExpressionInfo function) {
-    return function.getClassName().equals(SQL_FUNCTION) ? function.getUsage() : null;
+    return SQL_FUNCTION.equals(function.getClassName()) ? function.getUsage() : null;
   }
 
   private void register(String name, String definition) {

@@ -52,7 +52,7 @@ final class SessionSecrets {
 
   /** Encrypts the entry's value if it may contain a secret. */
   String hide(SessionLog.Entry entry) throws IOException, GeneralSecurityException {
-    String text = entry.call() == null ? entry.value() : entry.call();
+    String text = entry.call() == null ? entry.value() : entry.call().text();
     boolean isSecret = entry.kind().equals(SessionUploads.KIND) || secret.matcher(entry.name() + " " + text).find();
     if (entry.value().isEmpty() || !isSecret) {
       return entry.value();

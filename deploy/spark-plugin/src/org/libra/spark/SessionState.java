@@ -7,8 +7,11 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.SessionObjects.Found;
@@ -81,13 +84,18 @@ final class SessionState {
         fail(json.path("kind").asText() + " " + json.path("name").asText(), error, failed);
       }
     }
+    // By kind and name: why the last entry of an object has failed.
+    Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
+      // Spark has copied the views and functions of a clone. A repeated call would read these copies.
+      Set<List<String>> copied = request.path("isClone").asBoolean() ? objects.all().keySet() : Set.of();
+      Predicate<SessionLog.Entry> isMissing = entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
       CurrentUserContext.CURRENT_USER().set(request.path("actAs").asText());
       Caller.set(Caller.RESTORER);
       try {
         holder.withSession(
             session -> {
-              entries.forEach(entry -> restore(entry, failed));
+              entries.stream().filter(isMissing).forEach(entry -> restore(entry, errors));
               return null;
             });
       } finally {
@@ -96,22 +104,55 @@ final class SessionState {
       }
     }
     log = new SessionLog(request.path("last").asLong(), entries);
+    errors.forEach(
+        (object, error) -> {
+          fail(object.get(0) + " " + object.get(1), error, failed);
+          if (canBeCall(object.get(0))) {
+            // The user hears of it once. It must not come back with the next move.
+            log.add(object.get(0), object.get(1), "", null);
+          }
+        });
     known = objects.all();
     return failed;
   }
 
-  private void restore(SessionLog.Entry entry, ArrayNode failed) {
+  private static List<String> key(SessionLog.Entry entry) {
+    return List.of(entry.kind(), entry.name());
+  }
+
+  private static boolean canBeCall(String kind) {
+    return kind.equals("view") || kind.equals("function");
+  }
+
+  /** An entry that a later one replaces may fail: what was made from it then differs from the lost object, and fails too. */
+  private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     try {
       if (entry.kind().equals(SessionUploads.KIND)) {
         uploads.restore(entry.name(), JSON.readTree(entry.value()));
       } else if (entry.call() == null || entry.value().isEmpty()) {
         objects.put(entry.kind(), entry.name(), entry.value());
       } else {
-        calls.repeat(entry.value());
+        repeat(entry);
       }
+      errors.remove(key(entry));
     } catch (Exception error) {
-      fail(entry.object(), error, failed);
+      errors.put(key(entry), error);
+      if (canBeCall(entry.kind())) {
+        // Neither an earlier object of this name nor a different one may take its place.
+        objects.drop(entry.kind(), entry.name());
+      }
     }
+  }
+
+  private void repeat(SessionLog.Entry entry) throws Exception {
+    JsonNode call = JSON.readTree(entry.value());
+    JsonNode fingerprint = call.path("fingerprint");
+    // The log may have an earlier object of this name for other calls, and not its removal.
+    if (call.has("sql") || (fingerprint.isObject() && !entry.call().readsPredecessor())) {
+      objects.drop(entry.kind(), entry.name());
+    }
+    calls.repeat(call);
+    objects.compare(entry.kind(), entry.name(), fingerprint);
   }
 
   private static void fail(String what, Exception error, ArrayNode failed) {
@@ -151,14 +192,25 @@ final class SessionState {
 
   private void describe(String kind, String name, Found found) {
     String definition = found.definition().get();
-    SessionCalls.Call call = calls.take(kind, name);
+    ObjectNode call = calls.take(kind, name);
     if (definition == null && call == null) {
       // An earlier object of this name must not come back.
       remove(kind, name, "only Spark has its definition");
       return;
     }
+    SessionLog.Call dependencies = null;
+    if (definition == null) {
+      try {
+        definition = call.set("fingerprint", found.fingerprint()).toString();
+      } catch (RuntimeException error) {
+        LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
+        remove(kind, name, "another server could not tell whether it has the same one");
+        return;
+      }
+      dependencies = SessionCalls.dependencies(name, definition);
+    }
     log.setLoss(kind + " " + name, null);
-    log.add(kind, name, definition == null ? call.value() : definition, definition == null ? call.text() : null);
+    log.add(kind, name, definition, dependencies);
   }
 
   /** @param loss why the object that the session has now cannot be restored; null if it has none */
@@ -182,8 +234,8 @@ final class SessionState {
 
   private SessionLog.Entry entry(JsonNode json) throws IOException, GeneralSecurityException {
     String value = secrets.reveal(json.path("value").asText());
-    String call = json.path("call").asBoolean() ? SessionCalls.text(value) : null;
-    return new SessionLog.Entry(
-        json.path("number").asLong(), json.path("kind").asText(), json.path("name").asText(), value, call);
+    String name = json.path("name").asText();
+    SessionLog.Call call = json.path("call").asBoolean() ? SessionCalls.dependencies(name, value) : null;
+    return new SessionLog.Entry(json.path("number").asLong(), json.path("kind").asText(), name, value, call);
   }
 }

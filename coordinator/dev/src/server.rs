@@ -1,0 +1,153 @@
+//! Servers that `libra dev` starts again when they end: Spark, its metastore, and the parts of a Standalone cluster.
+
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+
+use crate::guard::{self, Guarded, describe, tail};
+use crate::{lock_file, say};
+
+const STOP_GRACE: Duration = Duration::from_secs(8);
+/// The pause before a server starts again. It doubles each time, up to [`MAX_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// If a server has run for this long, its next pause is the first one again.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// Number of lines from the end of the log that a message shows.
+const TAIL_LINES: usize = 25;
+
+/// A server's process, and all that is needed to start it again.
+pub(crate) struct Server {
+    /// What messages call the server, such as `the metastore`.
+    name: &'static str,
+    command: Command,
+    /// The server is back when this port of 127.0.0.1 accepts connections.
+    port: u16,
+    pub(crate) log: PathBuf,
+    lock: PathBuf,
+    process: Guarded,
+    started: Instant,
+    /// The pause after the next end.
+    pause: Duration,
+    state: State,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Running,
+    /// The server has ended, and starts again at this time.
+    Waiting(Instant),
+    /// The server has started again, but does not answer yet.
+    Starting,
+}
+
+impl Server {
+    /// Starts the server without waiting until it answers. Its output is appended to `log`. `data` is the data folder.
+    pub(crate) fn start(
+        name: &'static str,
+        command: Command,
+        port: u16,
+        log: PathBuf,
+        data: &Path,
+    ) -> Result<Self> {
+        let lock = lock_file(data);
+        Ok(Self {
+            process: guard::start(&command, STOP_GRACE, Some(&log), Some(&lock))?,
+            name,
+            command,
+            port,
+            log,
+            lock,
+            started: Instant::now(),
+            pause: FIRST_PAUSE,
+            state: State::Running,
+        })
+    }
+
+    pub(crate) fn pid(&self) -> Option<u32> {
+        self.process.pid
+    }
+
+    pub(crate) fn answers(&self) -> bool {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_ok()
+    }
+
+    /// Checks that the server still runs. This is for its first start: a server that fails then needs the user's help.
+    ///
+    /// # Errors
+    /// When the server has ended. The error contains the end of its log.
+    pub(crate) fn check(&mut self) -> Result<()> {
+        if let Some(status) = self.process.exit_status()? {
+            let (name, status) = (self.name, describe(status));
+            bail!("{name} has ended ({status}); {}", self.log_end());
+        }
+        Ok(())
+    }
+
+    /// Starts the server again if it has ended, after a pause, and tells the user. Does not wait: call it again and again.
+    pub(crate) fn keep_running(&mut self) -> Result<()> {
+        let name = self.name;
+        if let State::Waiting(until) = self.state {
+            if Instant::now() >= until {
+                let (log, lock) = (Some(self.log.as_path()), Some(self.lock.as_path()));
+                self.process = guard::start(&self.command, STOP_GRACE, log, lock)?;
+                (self.started, self.state) = (Instant::now(), State::Starting);
+            }
+        } else if let Some(status) = self.process.exit_status()? {
+            if self.state == State::Running && self.started.elapsed() >= STABLE_AFTER {
+                self.pause = FIRST_PAUSE;
+            }
+            let log = if self.state == State::Starting {
+                self.log_end()
+            } else {
+                format!("its log: {}", self.log.display())
+            };
+            let (status, seconds) = (describe(status), self.pause.as_secs());
+            say(&format!(
+                "{name} has ended ({status}), and starts again in {seconds} s; {log}"
+            ));
+            self.state = State::Waiting(Instant::now() + self.pause);
+            self.pause = MAX_PAUSE.min(self.pause * 2);
+        } else if self.state == State::Starting && self.answers() {
+            let pid = self.pid().unwrap_or_default();
+            say(&format!("{name} is back, as process {pid}"));
+            self.state = State::Running;
+        }
+        Ok(())
+    }
+
+    /// The last lines of the log, for a message.
+    pub(crate) fn log_end(&self) -> String {
+        let lines = tail(&self.log, TAIL_LINES);
+        format!("the end of {}:{lines}", self.log.display())
+    }
+
+    /// Ends the server and waits until it is gone.
+    pub(crate) fn stop(self) {
+        self.process.stop();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_ends_starts_again_after_longer_and_longer_pauses() {
+        let folder = tempfile::TempDir::new().unwrap();
+        std::fs::write(lock_file(folder.path()), "").unwrap();
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", "echo started"]);
+        let (log, began) = (folder.path().join("log"), Instant::now());
+        let mut server = Server::start("it", command, 0, log.clone(), folder.path()).unwrap();
+        while tail(&log, 3).matches("started").count() < 3 {
+            assert!(began.elapsed() < Duration::from_secs(60));
+            server.keep_running().unwrap();
+            std::thread::park_timeout(crate::POLL_INTERVAL);
+        }
+        assert!(began.elapsed() >= FIRST_PAUSE * 3);
+    }
+}
