@@ -232,7 +232,7 @@ spark:
     config: {}
     # The most that one session may ask for, such as {spark.executor.instances: 8}.
     limits: {}
-    # Keys that no session sets.
+    # Keys that no session sets. Other patterns than these three hold for batches too.
     refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
     # How long an idle application goes on while no coordinator answers.
     outlives-minutes: 5

@@ -93,6 +93,14 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("DiagnoseResponse.build", "flatten"),
     ("ListSessionsResponse.next", "skip"),
     (
+        "ListStatementsResponse.batches",
+        r#"skip_serializing_if = "Vec::is_empty""#,
+    ),
+    (
+        "ListStatementsResponse.more_batches",
+        r#"skip_serializing_if = "std::ops::Not::not""#,
+    ),
+    (
         "ListStatementsResponse.next",
         r#"rename = "more", serialize_with = "crate::json::has_next""#,
     ),

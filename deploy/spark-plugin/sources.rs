@@ -1,8 +1,10 @@
 // The plug-in's sources by name, for programs that build it: they take this file in with `include!`.
 [
     ("Application.java", include_str!("src/org/libra/spark/Application.java")),
+    ("BatchAgent.java", include_str!("src/org/libra/spark/BatchAgent.java")),
     ("BatchDriver.java", include_str!("src/org/libra/spark/BatchDriver.java")),
     ("BatchExtensions.java", include_str!("src/org/libra/spark/BatchExtensions.java")),
+    ("BatchFiles.java", include_str!("src/org/libra/spark/BatchFiles.java")),
     ("BatchGuard.java", include_str!("src/org/libra/spark/BatchGuard.java")),
     ("BatchListener.java", include_str!("src/org/libra/spark/BatchListener.java")),
     ("BatchLog.java", include_str!("src/org/libra/spark/BatchLog.java")),

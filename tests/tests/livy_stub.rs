@@ -135,6 +135,134 @@ async fn sql_sessions_answer_as_livy_does() -> Result<()> {
             .is_some_and(|it| it.contains("SQL only")),
         "{error}"
     );
+    sessions_are_listed_and_found_by_name(&node).await
+}
+
+/// The values of one field in a list.
+fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    let items = list.as_array().into_iter().flatten();
+    items.filter_map(|it| it[field].as_str()).collect()
+}
+
+/// Two users have a session with the same name. Returns with both closed.
+async fn sessions_are_listed_and_found_by_name(node: &Libra) -> Result<()> {
+    let livy = Livy::of(node)?;
+    let send = async |user: &str, method: Method, path: &str, status: u16| {
+        let conf = json!({"spark.master": "yarn", "spark.job.description": "daily"});
+        let request = livy
+            .0
+            .request(method.clone(), path)
+            .basic_auth(user, Some(""));
+        let request = match method {
+            Method::POST => request.json(&json!({"name": "my etl", "conf": conf})),
+            _ => request,
+        };
+        livy.0.send(request).await?.json::<Value>(&[status])
+    };
+    let mut created = Vec::new();
+    for user in ["bob", "eve"] {
+        created.push((user, send(user, Method::POST, "/sessions", 201).await?));
+    }
+    for (user, session) in &created {
+        ensure!(session["name"] == "my etl", "{session}");
+        let named = send(user, Method::GET, "/sessions/my%20etl", 200).await?;
+        ensure!(named["id"] == session["id"], "{named}");
+        let list = send(user, Method::GET, "/sessions", 200).await?;
+        ensure!(
+            list["total"] == 1 && each(&list["sessions"], "owner") == [*user],
+            "{list}"
+        );
+        let rest = send(user, Method::GET, "/sessions?from=1", 200).await?;
+        ensure!(
+            rest == json!({"from": 1, "total": 1, "sessions": []}),
+            "{rest}"
+        );
+        let log = send(user, Method::GET, "/sessions/my%20etl/log?from=0", 200).await?;
+        let log = log["log"].to_string();
+        ensure!(
+            log.contains("spark.master") && log.contains("spark.job.description"),
+            "{log}"
+        );
+    }
+    for (user, _) in &created {
+        send(user, Method::DELETE, "/sessions/my%20etl", 200).await?;
+    }
+    until("the sessions to be closed", TIME_LIMIT, || async {
+        Ok(livy
+            .0
+            .get("/sessions/my%20etl")
+            .await?
+            .expect(&[404])
+            .is_ok())
+    })
+    .await
+}
+
+/// Each statement comes through another coordinator, and the owner of the session dies meanwhile.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
+    let stub = stub().await?;
+    let mut cluster: Cluster = three_nodes(&stub).start().await?;
+    let livy = Livy::of(cluster.node(1)?)?;
+    let session = livy
+        .create("/sessions", &json!({"proxyUser": "ann"}))
+        .await?;
+    let other = livy
+        .create("/sessions", &json!({"proxyUser": "bob"}))
+        .await?;
+    // Who has created sessions for others finds them again.
+    ensure!(livy.get("/sessions").await?["total"] == 2);
+    let statements = format!("{session}/statements");
+    let mut paths = Vec::new();
+    for (code, node) in [
+        ("/* stub: hang */ SELECT 1", 1),
+        ("SELECT 2", 2),
+        ("SELECT * FROM missing", 3),
+        ("/* stub: delay_ms=300 */ SELECT 4", 1),
+        ("SELECT 5", 2),
+    ] {
+        let through = Livy::of(cluster.node(node)?)?;
+        paths.push(through.create(&statements, &json!({"code": code})).await?);
+    }
+    ensure!(livy.run(&other, "SELECT 1").await?["status"] == "ok");
+    let queued = cluster.api(1)?.statements("state=queued").await?.statements;
+    let last = queued.first().context("nothing waits")?;
+    let reason = json!(last.waiting_for);
+    ensure!(
+        reason["reason"] == "earlier-statement" && reason["ahead"] == 4,
+        "{reason}"
+    );
+
+    let owner = cluster.owner_of(&last.session_id).await?;
+    cluster.kill9(owner)?;
+    let livy = Livy::of(cluster.node(cluster.others(owner)[0])?)?;
+    let list = livy.get(&statements).await?;
+    let expected = ["running", "waiting", "waiting", "waiting", "waiting"];
+    ensure!(each(&list["statements"], "state") == expected, "{list}");
+    for cancelled in [&paths[1], &paths[0]] {
+        livy.post(&format!("{cancelled}/cancel"), &Value::Null)
+            .await?
+            .expect(&[200])?;
+    }
+    until("the last statement to end", TIME_LIMIT, || async {
+        Ok(livy.get(&paths[4]).await?["state"] == "available")
+    })
+    .await?;
+    let list = livy.get(&statements).await?;
+    let ran = [0, 2, 3, 4].map(|at| &list["statements"][at]);
+    ensure!(
+        ran.map(|it| &it["output"]["status"]) == ["error", "error", "ok", "ok"],
+        "{list}"
+    );
+    let is_after = |pair: &[&Value]| pair[0]["completed"].as_u64() <= pair[1]["started"].as_u64();
+    ensure!(ran.windows(2).all(is_after), "{list}");
+    let page = livy
+        .get(&format!("{statements}?from=3&size=1&order=desc"))
+        .await?;
+    ensure!(
+        page["total_statements"] == 5 && each(&page["statements"], "code") == ["SELECT 2"],
+        "{page}"
+    );
     Ok(())
 }
 
@@ -244,7 +372,33 @@ async fn batches_answer_as_livy_does() -> Result<()> {
     );
     let error: Value = livy.0.get("/batches/99/state").await?.json(&[404])?;
     ensure!(error["msg"] == "Session '99' not found.", "{error}");
+    usual_batches_are_accepted_listed_and_found_by_name(&livy).await?;
     submit_ends_as_the_program(&node).await
+}
+
+async fn usual_batches_are_accepted_listed_and_found_by_name(livy: &Livy) -> Result<()> {
+    let conf = json!({
+        "spark.master": "yarn", "spark.submit.deployMode": "cluster", "spark.yarn.maxAppAttempts": 1,
+        "spark.executor.extraJavaOptions": "-XX:+UseG1GC", "spark.ui.port": 4050
+    });
+    let body = json!({"file": "local:/job.py", "name": "daily", "conf": conf});
+    for id in [4, 5] {
+        livy.create("/batches", &body).await?;
+        ensure!(livy.get("/batches/daily").await?["id"] == id);
+        ensure!(livy.end_of("/batches/daily").await? == "success");
+    }
+    let log = livy.get("/batches/daily/log").await?;
+    let first = "[Libra] spark.master is ignored, because Libra decides this";
+    ensure!(log["total"] == 3 && log["log"][0] == first, "{log}");
+    let error: Value = livy.0.get("/batches/weekly").await?.json(&[404])?;
+    ensure!(error["msg"] == "Session 'weekly' not found.", "{error}");
+    let page = livy.get("/batches?from=1&size=2").await?;
+    ensure!(page["from"] == 1 && page["total"] == 5, "{page}");
+    ensure!(
+        each(&page["sessions"], "state") == ["dead", "killed"],
+        "{page}"
+    );
+    Ok(())
 }
 
 /// `libra submit` uploads the program, shows its output, and has its exit code.

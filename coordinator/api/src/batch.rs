@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{self, BatchRecord};
-use libra_proto::secrets;
 use libra_proto::types::BatchId;
+use libra_proto::{admin, secrets};
 use serde::{Deserialize, Serialize};
 
 use crate::statement::{Error, between, non_empty};
@@ -89,6 +89,17 @@ impl BatchState {
     /// The state as the API writes it.
     pub fn label(self) -> &'static str {
         registry::BatchState::from(self).label()
+    }
+
+    /// The state of a statement that means the same.
+    pub fn of_statement(self) -> registry::StatementState {
+        match self {
+            Self::Queued | Self::Starting => registry::StatementState::Queued,
+            Self::Running => registry::StatementState::Running,
+            Self::Succeeded => registry::StatementState::Succeeded,
+            Self::Failed => registry::StatementState::Failed,
+            Self::Cancelled => registry::StatementState::Cancelled,
+        }
     }
 
     /// Whether a batch in this state has reached its end.
@@ -208,6 +219,12 @@ pub struct Batch {
     pub log: Option<BatchLog>,
     /// What the program has consumed in Spark. It grows while the program runs.
     pub usage: Usage,
+    /// The tables and views that the program has read so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reads: Vec<String>,
+    /// The tables and views that the program has changed, created or dropped so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub writes: Vec<String>,
 }
 
 /// The stored output of a batch.
@@ -301,12 +318,35 @@ impl Batch {
                 truncated: log.truncated,
             }),
             usage: record.usage.unwrap_or_default().into(),
+            reads: record.reads.clone(),
+            writes: record.writes.clone(),
         }
     }
 
     /// The number in the batch's id.
     pub fn number(&self) -> u64 {
         self.batch_id.parse::<BatchId>().map_or(0, |id| id.0)
+    }
+}
+
+/// A batch as a row in an operator's list of statements.
+impl From<Batch> for admin::Statement {
+    fn from(batch: Batch) -> Self {
+        let millis = |time: Option<Timestamp>| time.map_or(0, |time| time.millis());
+        Self {
+            job_id: batch.batch_id,
+            user: batch.user,
+            pool: batch.pool,
+            state: admin::StatementState::from(batch.state.of_statement()).into(),
+            code: batch.file,
+            description: batch.name.unwrap_or_default(),
+            kind: "batch".to_owned(),
+            submitted_at_ms: batch.submitted_at.millis(),
+            started_at_ms: millis(batch.started_at),
+            completed_at_ms: millis(batch.completed_at),
+            cancel_requested_at_ms: millis(batch.cancel_requested_at),
+            ..Self::default()
+        }
     }
 }
 

@@ -45,6 +45,12 @@ pub struct BatchDriverReport {
     /// What the program has consumed in Spark. Only with [`BatchPhase::Ended`].
     #[serde(default)]
     pub usage: Option<Usage>,
+    /// The tables and views that the program has read so far.
+    #[serde(default)]
+    pub reads: Vec<String>,
+    /// The tables and views that the program has changed so far.
+    #[serde(default)]
+    pub writes: Vec<String>,
 }
 
 /// A coordinator's response to a [`BatchDriverReport`].
@@ -85,6 +91,9 @@ pub struct BatchCommand {
     /// Additional environment variables.
     pub environment: BTreeMap<String, String>,
     pub files: Vec<BatchFile>,
+    /// The first lines of the log. They name the settings that are ignored.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }
 
 /// An uploaded file that the program needs.

@@ -19,6 +19,7 @@ mod session;
 mod setting;
 mod size;
 mod statement;
+mod statement_list;
 mod time;
 mod usage;
 mod whole;
@@ -42,6 +43,7 @@ pub use session::{
 };
 pub use setting::{ChangeSettingsRequest, Setting, SettingList};
 pub use size::{readable_bytes, readable_count, readable_duration};
-pub use statement::{Error, Progress, QueryContext, Statement, StatementList, WaitingFor};
+pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor};
+pub use statement_list::StatementList;
 pub use time::Timestamp;
 pub use usage::{Usage, UsageList, UsageSum};

@@ -116,7 +116,8 @@ pub struct WaitingFor {
     /// pool already runs its maximum number of statements. `pool-paused`: an operator has paused the pool.
     /// `session-starting`: the statement's session has no Spark session yet. `spark-unreachable`: Spark does not
     /// answer. `table`: the statement runs, and needs a table that other statements write. `spark-busy`: Spark still
-    /// computes statements that have ended.
+    /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
+    /// statements run in order.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -194,17 +195,6 @@ pub struct QueryContext {
     /// A readable summary of this context.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
-}
-
-/// A page of a list of statements, newest first. The results have no rows.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct StatementList {
-    /// The statements.
-    pub statements: Vec<Statement>,
-    /// The value of `after` for the next page; missing on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(example = "job-17")]
-    pub next: Option<String>,
 }
 
 impl Statement {

@@ -23,6 +23,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// Number of bytes of the secret's hash that a launch's tag contains. These bytes reveal nothing about the secret.
 const TAG_BYTES: usize = 4;
+/// Without this variable, Java cannot use file names and arguments with letters such as `ä`. Workers often lack it.
+const CHARACTER_SET: (&str, &str) = ("LC_CTYPE", "C.UTF-8");
 
 /// Everything that launches need. All launches of this process share it.
 pub(super) struct Launcher {
@@ -152,13 +154,14 @@ impl Launcher {
         let jar = jar(&self.launch, &built, &format!("{own}{}", plugin::JAR_PATH));
         let certificates = certificates(&config);
         let environment = driver_environment(secret, &certificates);
+        let environment = environment.into_iter().chain([CHARACTER_SET]);
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let tag = launch.secret_hash.iter().take(TAG_BYTES);
         Ok(Order {
             batch: BatchId(batch.batch).to_string(),
             attempt: launch.attempt,
             tag: tag.map(|byte| format!("{byte:02x}")).collect(),
-            environment: environment.into(),
+            environment: environment.collect(),
             coordinators,
             jar,
             conf: batch_submit(&config, &self.launch, batch).conf,

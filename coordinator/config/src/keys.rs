@@ -865,7 +865,7 @@ static OTHER_KEYS: &[Key] = &[
     Key {
         path: "spark.launch.refuse",
         default: Some("[\"spark.*.extra*\", \"spark.yarn.*\", \"spark.kubernetes.*\"]"),
-        doc: "Keys that no session sets",
+        doc: "Keys that no session sets. Other patterns than these three hold for batches too",
         bind: Bind::List(|c, items| put(&mut c.spark.launch.refuse, names(items))),
     },
     one(

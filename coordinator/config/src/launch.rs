@@ -188,15 +188,6 @@ impl Launch {
         self.refusal_by_operator(key)
     }
 
-    /// Like [`Self::refusal`], but for batches. A batch may set more keys, because its `spark-submit` runs on the same
-    /// machine as its program, and its driver can run Python.
-    pub fn refusal_for_batch(&self, key: &str) -> Option<String> {
-        if is_own_key(key) {
-            return Some("no value, because Libra sets this key".to_owned());
-        }
-        self.refusal_by_operator(key)
-    }
-
     fn refusal_by_operator(&self, key: &str) -> Option<String> {
         let pattern = self.refuse.iter().find(|pattern| matches(pattern, key))?;
         Some(format!(
@@ -220,7 +211,7 @@ impl Launch {
 }
 
 /// Whether the key matches the pattern, in which `*` matches any text.
-fn matches(pattern: &str, key: &str) -> bool {
+pub(super) fn matches(pattern: &str, key: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == key,
         Some((head, tail)) => key.strip_prefix(head).is_some_and(|rest| {
@@ -283,27 +274,6 @@ mod tests {
                 None => assert_eq!(allowed, None, "{key}"),
                 Some(part) => assert!(allowed.unwrap().contains(part), "{key}"),
             }
-        }
-    }
-
-    #[test]
-    fn a_batch_may_have_files_packages_and_a_python_of_its_own() {
-        let launch = Launch {
-            refuse: vec!["spark.yarn.*".to_owned()],
-            ..Launch::default()
-        };
-        for (key, is_refused) in [
-            ("spark.jars.packages", false),
-            ("spark.jars.repositories", false),
-            ("spark.files", false),
-            ("spark.pyspark.driver.python", false),
-            ("spark.driver.memory", false),
-            ("spark.master", true),
-            ("spark.submit.deployMode", true),
-            ("spark.yarn.queue", true),
-        ] {
-            let refusal = launch.refusal_for_batch(key);
-            assert_eq!(refusal.is_some(), is_refused, "{key}");
         }
     }
 

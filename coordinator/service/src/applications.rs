@@ -18,7 +18,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{Caller, Service, ServiceError, is_fixed_conf};
+use super::conf::is_fixed_conf;
+use super::{Caller, Service, ServiceError};
 
 /// If a session has its own Spark application, the session's endpoint is named `application/<session id>`. This name
 /// stays the same when the application is replaced.

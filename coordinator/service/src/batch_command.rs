@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use libra_api::BatchCommand;
-use libra_config::{Config, Launch, Manager};
+use libra_config::{BatchKey, Config, Launch, Manager};
 use libra_proto::registry::{BatchProgram, BatchRecord};
 use libra_proto::types::{BatchId, UploadReference};
 
@@ -33,16 +33,18 @@ const PYTHON_OVERHEAD: (&str, &str) = ("spark.kubernetes.memoryOverheadFactor", 
 /// `spark-submit` in a folder that has the uploaded files.
 pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> BatchCommand {
     let program = batch.program.clone().unwrap_or_default();
-    let mut conf = conf(config, launch, &program);
+    let own = OwnSettings::read(launch, &program.conf);
+    let mut conf = conf(config, launch, &program, &own.conf);
     if runs_in_pod(launch) {
         conf.insert(DRIVER_POD.0.to_owned(), DRIVER_POD.1.to_owned());
         conf.insert("spark.app.id".to_owned(), batch_application_id(batch));
     }
     conf.insert(USER.to_owned(), batch.user.clone());
     let name = match batch.name.as_str() {
-        "" => BatchId(batch.batch).to_string(),
-        name => name.to_owned(),
+        "" => own.conf.get("spark.app.name").cloned(),
+        name => Some(name.to_owned()),
     };
+    let name = name.unwrap_or_else(|| BatchId(batch.batch).to_string());
     let mut command = Vec::new();
     let mut add = |option: &str, value: &str| {
         if !value.is_empty() {
@@ -53,13 +55,15 @@ pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> Ba
     add("--deploy-mode", "client");
     add("--name", &name);
     add("--class", &program.class_name);
-    for (option, key, own) in lists(&program) {
+    for (option, key, listed) in lists(&program) {
         // The option overrides the operator's setting, so the option must also list the setting's paths.
         let mut paths: Vec<_> = conf.remove(key).into_iter().collect();
         if option == "--jars" {
             paths.push(PLUGIN.to_owned());
         }
-        paths.extend(own.iter().map(|reference| path_of(reference)));
+        paths.extend(own.lists.get(key).cloned());
+        paths.extend(listed.iter().map(|reference| path_of(reference)));
+        paths.retain(|path| !path.is_empty());
         add(option, &paths.join(","));
     }
     command.push(path_of(&program.file));
@@ -67,7 +71,47 @@ pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> Ba
     BatchCommand {
         command,
         conf,
+        environment: own.environment,
+        notes: own.notes,
         ..BatchCommand::default()
+    }
+}
+
+/// The settings of a request, sorted by what Libra does with them.
+#[derive(Default)]
+struct OwnSettings {
+    conf: Conf,
+    environment: BTreeMap<String, String>,
+    /// Paths that are added to a list of files, by the setting of that list.
+    lists: BTreeMap<&'static str, String>,
+    /// A line for each setting that does not reach Spark as it is. Values are left out, because they can be secrets.
+    notes: Vec<String>,
+}
+
+impl OwnSettings {
+    fn read(launch: &Launch, requested: &Conf) -> Self {
+        let mut own = Self::default();
+        for (key, value) in requested {
+            let note = match launch.batch_key(key, value) {
+                BatchKey::Allowed => {
+                    own.conf.insert(key.clone(), value.clone());
+                    continue;
+                }
+                BatchKey::Variable(name) => {
+                    own.environment.insert(name.to_owned(), value.clone());
+                    format!("{key} sets the variable {name} of the program")
+                }
+                BatchKey::AddsTo(list) => {
+                    own.lists.insert(list, value.clone());
+                    format!("{key} is added to {list}")
+                }
+                BatchKey::Ignored(reason) => format!("{key} is ignored, because {reason}"),
+                // The operator has changed the configuration since the batch was accepted.
+                BatchKey::Refused(allowed) => format!("{key} is ignored; allowed: {allowed}"),
+            };
+            own.notes.push(note);
+        }
+        own
     }
 }
 
@@ -104,10 +148,10 @@ fn runs_in_pod(launch: &Launch) -> bool {
     launch.manager() == Some(Manager::Kubernetes) && !launch.runs_batches_on_coordinator()
 }
 
-/// Returns all Spark settings of a program.
-fn conf(config: &Config, launch: &Launch, program: &BatchProgram) -> Conf {
+/// Returns all Spark settings of a program. `own` are those of the request that count.
+fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) -> Conf {
     let mut conf = config.spark.catalog.conf();
-    conf.extend(launch.conf_of_application(&config.spark.conf, &program.conf));
+    conf.extend(launch.conf_of_application(&config.spark.conf, own));
     launch.apply_limits(&mut conf);
     match launch.manager() {
         Some(Manager::Standalone | Manager::LocalCluster) => launch.limit_cores(&mut conf),
@@ -125,14 +169,20 @@ fn conf(config: &Config, launch: &Launch, program: &BatchProgram) -> Conf {
     let classes = conf.entry(key.to_owned()).or_default();
     let separator = if classes.is_empty() { "" } else { "," };
     *classes = format!("{class}{separator}{classes}");
-    conf.retain(|_, value| !value.is_empty());
+    // An operator removes a default with an empty value. For a user it is a value, as with `spark-submit`.
+    conf.retain(|key, value| !value.is_empty() || own.contains_key(key));
     conf
 }
 
 /// The path of a file for `spark-submit`. Uploaded files are in its working folder.
 fn path_of(reference: &str) -> String {
-    let upload = UploadReference::read(reference);
-    upload.map_or_else(|| reference.to_owned(), |upload| upload.path())
+    let scheme = reference.split(['/', '#']).next().unwrap_or_default();
+    match UploadReference::read(reference) {
+        Some(upload) => upload.path(),
+        // Spark would take a URL with a blank for a path in the working folder.
+        None if scheme.contains(':') => reference.replace(' ', "%20"),
+        None => reference.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -176,6 +226,33 @@ mod tests {
         );
         assert_eq!(submit.conf.get(USER).map(String::as_str), Some("alice"));
         assert_eq!(submit.conf.get("spark.jars"), None);
+    }
+
+    #[test]
+    fn the_settings_of_a_former_cluster_do_no_harm() {
+        let conf = [
+            ("spark.master", "yarn"),
+            ("spark.app.name", "daily"),
+            ("spark.x", ""),
+            ("spark.jars", ""),
+            ("spark.yarn.dist.archives", "hdfs:///env.zip#env"),
+            ("spark.yarn.appMasterEnv.PYSPARK_PYTHON", "env/bin/python"),
+        ];
+        let program = BatchProgram {
+            file: "s3a://jobs/my job.py".to_owned(),
+            conf: conf.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
+            ..BatchProgram::default()
+        };
+        let submit = submit("local[*]", &[("spark.y", "")], program);
+        assert_eq!(
+            submit.command.join(" "),
+            "--master local[*] --deploy-mode client --name daily --jars libra-spark-pools.jar \
+             --archives hdfs:///env.zip#env s3a://jobs/my%20job.py"
+        );
+        assert_eq!(submit.environment["PYSPARK_PYTHON"], "env/bin/python");
+        let has = |key: &str| submit.conf.contains_key(key);
+        assert!(has("spark.x") && !has("spark.y") && !has("spark.master"));
+        assert_eq!(submit.notes.len(), 3, "{:?}", submit.notes);
     }
 
     #[test]

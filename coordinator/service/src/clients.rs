@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use libra_proto::registry::{
     Attend, CancelStatements, ClientConnection, ClientSession, ClonedSession, CreateSession,
-    Finish, Forwarded, Incarnation, Mode, NoteSessionState, RejectionCode, ResetSession,
-    SessionRecord, SessionState, SessionStateChange, SessionStateRecord, StatementError,
-    StatementRecord, StatementSource, StatementState, StreamingQuery, Submit, TouchSession,
-    UpdateOperation, applied, command,
+    Finish, Forwarded, Incarnation, LivySession, Mode, NoteSessionState, RejectionCode,
+    ResetSession, SessionRecord, SessionState, SessionStateChange, SessionStateRecord,
+    StatementError, StatementRecord, StatementSource, StatementState, StreamingQuery, Submit,
+    TouchSession, UpdateOperation, applied, command,
 };
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_raft::registry::Registry;
@@ -53,6 +53,8 @@ pub struct NewClientSession {
     /// Set only if the client has no id, so that only its connection identifies the client. True = the client has
     /// certainly just started. False = the client may have lost an earlier connection.
     pub is_first_connection: Option<bool>,
+    /// Set for a client of Livy's API.
+    pub livy: Option<LivySession>,
 }
 
 /// An operation of a Spark Connect client, which Libra forwards to Spark.
@@ -204,6 +206,7 @@ impl Service {
             }),
             server_side_session_id: String::new(),
             pool: new.pool,
+            livy: new.livy,
             connection: new.is_first_connection.map(|is_first| ClientConnection {
                 node_id: self.inner.options.node_id.0,
                 boot_id: self.inner.options.process.identity.boot_id(),

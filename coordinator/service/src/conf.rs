@@ -7,13 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::{Launch, Spark};
+use libra_config::{BatchKey, Config, Launch, Spark};
 use libra_proto::types::is_job_property;
 
 use super::FieldError;
 
 const FIXED: &str = include_str!("fixed_conf.txt");
-const FIXED_PREFIXES: [&str; 16] = [
+const FIXED_PREFIXES: [&str; 17] = [
     "spark.deploy.",
     "spark.driver.",
     "spark.executor.",
@@ -22,6 +22,7 @@ const FIXED_PREFIXES: [&str; 16] = [
     HADOOP_PREFIX,
     "spark.history.",
     "spark.kubernetes.",
+    "spark.mesos.",
     "spark.metrics.",
     "spark.network.",
     "spark.rpc.",
@@ -38,9 +39,21 @@ const MAX_ENTRIES: usize = 1_000;
 const MAX_BYTES: usize = 256 << 10;
 
 /// Whether Spark has this setting only for the whole server, not for each session.
-pub fn is_fixed_conf(key: &str) -> bool {
+pub(super) fn is_fixed_conf(key: &str) -> bool {
     FIXED_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
         || FIXED.lines().any(|line| line == key)
+}
+
+/// Why a setting of a Livy session is ignored; `None` if it counts, or is refused. Clients of Livy bring the settings of
+/// their former cluster, so their sessions must start with those.
+pub fn ignored_in_livy_session(config: &Config, key: &str) -> Option<&'static str> {
+    if is_job_property(key) {
+        Some("Spark sets them for each job")
+    } else if config.launches() {
+        config.spark.launch.ignored_in_livy_session(key)
+    } else {
+        is_fixed_conf(key).then_some("all sessions share the Spark servers")
+    }
 }
 
 /// Finds the invalid settings of a session. If the session gets its own Spark application, `launched` has the node's
@@ -49,59 +62,77 @@ pub(super) fn check_conf(
     conf: &BTreeMap<String, String>,
     launched: Option<&Spark>,
 ) -> Vec<FieldError> {
-    check(conf, launched, Launch::refusal)
+    if let Some(error) = check_size(conf) {
+        return vec![error];
+    }
+    let launch = launched.map(|spark| &spark.launch);
+    let above = launched.map(|spark| above_limits(conf, spark));
+    let above = above.unwrap_or_default();
+    check_each(conf, |key, _| {
+        refusal(key, launch).or_else(|| above.get(key).cloned())
+    })
 }
 
-/// Finds the invalid settings of a batch.
-pub(super) fn check_batch_conf(conf: &BTreeMap<String, String>, spark: &Spark) -> Vec<FieldError> {
-    check(conf, Some(spark), Launch::refusal_for_batch)
-}
-
-/// Checks a Spark setting. If the setting is refused, returns a description of what is allowed; else `None`.
-type Refusal = fn(&Launch, &str) -> Option<String>;
-
-fn check(
+/// Finds the invalid settings of a batch. `launch` says where the batch runs.
+pub(super) fn check_batch_conf(
     conf: &BTreeMap<String, String>,
-    launched: Option<&Spark>,
-    refusal: Refusal,
+    spark: &Spark,
+    launch: &Launch,
 ) -> Vec<FieldError> {
+    if let Some(error) = check_size(conf) {
+        return vec![error];
+    }
+    let mut counted = conf.clone();
+    counted.retain(|key, value| launch.batch_key(key, value) == BatchKey::Allowed);
+    let above = above_limits(&counted, spark);
+    check_each(conf, |key, value| match launch.batch_key(key, value) {
+        BatchKey::Refused(allowed) => Some(allowed),
+        _ => above.get(key).cloned(),
+    })
+}
+
+fn check_size(conf: &BTreeMap<String, String>) -> Option<FieldError> {
     let bytes: usize = conf
         .iter()
         .map(|(key, value)| key.len() + value.len())
         .sum();
-    if conf.len() > MAX_ENTRIES || bytes > MAX_BYTES {
+    (conf.len() > MAX_ENTRIES || bytes > MAX_BYTES).then(|| {
         let size = format!("{} entries, {bytes} bytes", conf.len());
         let allowed = format!("at most {MAX_ENTRIES} entries and {MAX_BYTES} bytes");
-        return vec![FieldError::new("conf", size, allowed)];
-    }
-    let beyond_limits = launched.map(|spark| {
-        let all = spark.launch.conf_of_application(&spark.conf, conf);
-        spark.launch.settings_above_limits(conf, &all)
-    });
-    let beyond_limits = beyond_limits.unwrap_or_default();
-    let launch = launched.map(|spark| (&spark.launch, refusal));
+        FieldError::new("conf", size, allowed)
+    })
+}
+
+fn above_limits(conf: &BTreeMap<String, String>, spark: &Spark) -> BTreeMap<String, String> {
+    let all = spark.launch.conf_of_application(&spark.conf, conf);
+    spark.launch.settings_above_limits(conf, &all)
+}
+
+/// Checks each setting. If a setting is refused, `refusal` returns a description of what is allowed.
+fn check_each(
+    conf: &BTreeMap<String, String>,
+    refusal: impl Fn(&str, &str) -> Option<String>,
+) -> Vec<FieldError> {
     let errors = conf.iter().filter_map(|(key, value)| {
-        check_setting(key, value, launch).or_else(|| {
-            let allowed = beyond_limits.get(key)?.as_str();
-            Some(FieldError::new(format!("conf.{key}"), value, allowed))
-        })
+        let is_plain = key.bytes().all(|b| b.is_ascii_graphic());
+        let allowed = if key.is_empty() || key.len() > 256 || !is_plain {
+            "a key of 1 to 256 visible ASCII characters".to_owned()
+        } else {
+            refusal(key, value)?
+        };
+        Some(FieldError::new(format!("conf.{key}"), value, allowed))
     });
     errors.collect()
 }
 
-fn check_setting(key: &str, value: &str, launch: Option<(&Launch, Refusal)>) -> Option<FieldError> {
-    let field = format!("conf.{key}");
-    let plain = |b: u8| b.is_ascii_graphic();
-    if key.is_empty() || key.len() > 256 || !key.bytes().all(plain) {
-        let allowed = "a key of 1 to 256 visible ASCII characters";
-        return Some(FieldError::new(field, value, allowed));
-    }
+/// If no session may set this key, describes what is allowed instead.
+fn refusal(key: &str, launch: Option<&Launch>) -> Option<String> {
     let allowed = if is_job_property(key) {
         "no value, because Spark sets this key for each job; set a statement's pool in the field \
          `pool` of the request"
             .to_owned()
-    } else if let Some((launch, refusal)) = launch {
-        refusal(launch, key)?
+    } else if let Some(launch) = launch {
+        launch.refusal(key)?
     } else if let Some(plain) = key.strip_prefix(HADOOP_PREFIX) {
         format!(
             "`{plain}`: Spark reads a key with `{HADOOP_PREFIX}` only when it starts, a session has it without"
@@ -111,7 +142,7 @@ fn check_setting(key: &str, value: &str, launch: Option<(&Launch, Refusal)>) -> 
     } else {
         return None;
     };
-    Some(FieldError::new(field, value, allowed))
+    Some(allowed)
 }
 
 #[cfg(test)]

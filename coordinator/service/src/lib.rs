@@ -99,7 +99,7 @@ pub use canonical::body_hash;
 pub use changes::VisibleChanges;
 pub use clients::{ClientOperation, InterruptTarget, NewClientSession, client_session_id};
 pub use cluster::{NodeLoad, NodeWatch};
-pub use conf::is_fixed_conf;
+pub use conf::ignored_in_livy_session;
 pub use endpoints::{Defect, Endpoints, PortState, endpoints_of_file};
 pub use error::{Limit, ServiceError};
 pub use error_code::{ErrorCode, ErrorKind};

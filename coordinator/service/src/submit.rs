@@ -45,6 +45,8 @@ pub struct Submission {
 pub enum Client {
     /// A client that has opened its session before.
     InOpenSession,
+    /// Like [`Self::InOpenSession`], but each statement waits until the earlier ones have ended.
+    InOrder,
     /// A program that uses the REST API. It has chosen this id for its session. The program's first statement creates
     /// the session.
     Program(Uuid),
@@ -301,7 +303,7 @@ impl Service {
         let mode = self.mode(caller).await?;
         let is_client = submission.client.is_some();
         let (session, create_if_missing) = match (submission.client, mode) {
-            (Some(Client::InOpenSession), _) => (submission.session, None),
+            (Some(Client::InOpenSession | Client::InOrder), _) => (submission.session, None),
             (_, Mode::Shared | Mode::Unspecified)
                 if submission.session.as_str() != SHARED_SESSION
                     && !self.is_own_default(caller, &submission.session) =>
@@ -344,6 +346,7 @@ impl Service {
             session_id: session.to_string(),
             changes_session: may_add_to_session(&request.code),
             only_reads: only_reads(&request.code),
+            in_order: submission.client == Some(Client::InOrder),
             user: caller.user.to_string(),
             pool,
             code: request.code,

@@ -25,7 +25,12 @@ impl Service {
             let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
             let statement = registry.statement(job).filter(|_| !is_paused);
             let defect = statement.and_then(|it| self.describe_defect(&it.endpoint));
+            let mut job_ids = Vec::new();
             let reason = match waiting.reason {
+                registry::WaitReason::EarlierStatement(first) => {
+                    job_ids.push(first.to_string());
+                    WaitReason::EarlierStatement
+                }
                 registry::WaitReason::PoolPaused => WaitReason::PoolPaused,
                 _ if defect.is_some() => WaitReason::SparkUnreachable,
                 _ if self.is_endpoint_unreachable(registry, job) => WaitReason::SparkUnreachable,
@@ -36,6 +41,7 @@ impl Service {
             let waiting_for = WaitingFor {
                 reason: reason.into(),
                 ahead: waiting.ahead,
+                job_ids,
                 message: defect.unwrap_or_default(),
                 ..WaitingFor::default()
             };

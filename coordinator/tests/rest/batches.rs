@@ -400,10 +400,10 @@ async fn refusals_name_the_field_its_value_and_what_is_allowed() {
             "above 0",
         ),
         (
-            json!({ "file": "/a", "conf": {"spark.jars.packages": "a:b:1", "spark.master": "local"} }),
-            "conf.spark.master",
-            "local",
-            "",
+            json!({ "file": "/a", "conf": {"spark.jars.packages": "a:b:1", "spark.master": "local", "a b": "1"} }),
+            "conf.a b",
+            "1",
+            "visible ASCII",
         ),
         (
             json!({ "file": "--help" }),

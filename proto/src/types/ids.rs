@@ -174,11 +174,14 @@ text_id!(
     /// The name of an uploaded file. Batches refer to it as `libra:{name}`.
     FileName,
     "file name",
-    "1 to 255 letters, digits, `.`, `_`, `-`, `+` and `@`, the first one a letter, a digit or `_`",
+    "1 to 255 bytes: letters, digits, blanks and `._-+@=~()&!'`; the first one no `.`, `-` or blank, the last one no blank",
     |bytes| {
+        // The other characters have a meaning in URLs, in Hadoop's patterns, or in the lists of `spark-submit`.
+        let is_allowed = |b: &u8| is_label_byte(*b) || b" +=~()&!'".contains(b) || !b.is_ascii();
         (1..=255).contains(&bytes.len())
-            && bytes.first().is_some_and(|b| b.is_ascii_alphanumeric() || *b == b'_')
-            && bytes.iter().all(|b| is_label_byte(*b) || *b == b'+')
+            && bytes.first().is_some_and(|b| !b".- ".contains(b))
+            && bytes.last() != Some(&b' ')
+            && bytes.iter().all(is_allowed)
     }
 );
 

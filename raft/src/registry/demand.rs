@@ -8,7 +8,7 @@ use libra_proto::types::{
 
 use super::indexes::PoolUsage;
 use super::pool_limits::RECENT_ENDS;
-use super::records::{holds_slot, is_open, is_streaming, waits_for_slot};
+use super::records::{holds_slot, is_open, is_streaming, waits_for_other, waits_for_slot};
 use super::state::Registry;
 
 impl Registry {
@@ -68,7 +68,7 @@ impl Registry {
     }
 
     fn entry_state(&self, job: JobId, statement: &StatementRecord) -> EntryState {
-        if statement.waits_for_turn {
+        if waits_for_other(statement) {
             // It is out of the queue until then, so that it does not block the statements behind it.
             return EntryState::Ended;
         }

@@ -41,8 +41,8 @@ pub use cluster::{UnderReplicated, UnderReplicatedPage};
 pub use error::RestoreError;
 pub use queries::{PoolLoad, StatementCounts, Totals};
 pub use records::{
-    DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, OLDEST_LEVEL, RESTORED_TOKENS_LEVEL, SHARED_SESSION,
-    holds_slot, session_key,
+    DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, LIVY_LEVEL, OLDEST_LEVEL, RESTORED_TOKENS_LEVEL,
+    SHARED_SESSION, holds_slot, session_key,
 };
 pub use state::Registry;
 pub use waiting::{WaitReason, Waiting};

@@ -34,6 +34,10 @@ pub const DEFAULT_SESSION_LEVEL: u32 = 11;
 /// From this feature level on, a pool's `maxRunning` holds in the whole cluster. Below, it holds on each endpoint.
 pub(super) const POOL_LIMIT_LEVEL: u32 = 11;
 
+/// From this feature level on, statements of a Livy session run in order. The registry also keeps the name of such a
+/// session, and the tables that a batch uses.
+pub const LIVY_LEVEL: u32 = 11;
+
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;
 
@@ -221,12 +225,17 @@ pub(super) fn is_streaming(statement: &StatementRecord) -> bool {
 }
 
 /// Whether a queued statement could start if it got a slot: its session must be open, its client must not be
-/// disconnected, and it must not wait for another statement that runs again.
+/// disconnected, and it must not wait for another statement.
 pub(super) fn lets_start(session: &SessionRecord, statement: &StatementRecord) -> bool {
     let forwarded = statement.forwarded.as_ref();
     is_open(session)
-        && !statement.waits_for_turn
+        && !waits_for_other(statement)
         && forwarded.is_none_or(|forwarded| forwarded.left_at_ms == 0)
+}
+
+/// Whether the statement waits for an earlier statement of its session, or for another statement that runs again.
+pub(super) fn waits_for_other(statement: &StatementRecord) -> bool {
+    statement.waits_for_earlier || statement.waits_for_turn
 }
 
 /// Size of the statement's text and parameters, in bytes.

@@ -239,6 +239,7 @@ fn end_of(
     statement.error = Some(ErrorClass::OutcomeUnknown.error(message));
     statement.completed_at_ms = now;
     statement.ended_on_node = owner;
+    statement.waits_for_earlier = false;
     summary.outcomes_unknown += 1;
     statement
 }

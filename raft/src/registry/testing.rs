@@ -132,6 +132,10 @@ impl Registry {
             let runs =
                 runs.is_some_and(|jobs| jobs.running.contains(job)) && !statement.waits_again;
             let stays = statement.left_behind_in.is_some();
+            let is_first = self.first_active(&statement.session_id) == Some(*job);
+            if statement.waits_for_earlier && (is_first || runs || state.has_ended()) {
+                return violation(job, "waits for an earlier statement without a reason");
+            }
             if runs && !stays && !(is_open(session) || session.state() == SessionState::Closing) {
                 return violation(job, "runs in a session that is not open");
             }

@@ -11,6 +11,8 @@ use super::state::Registry;
 /// Why a queued statement waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitReason {
+    /// The statement's session runs statements in order, and this earlier one comes first.
+    EarlierStatement(JobId),
     /// The statement's pool is paused.
     PoolPaused,
     /// The statement's session has no Spark session yet.
@@ -26,7 +28,8 @@ pub enum WaitReason {
 pub struct Waiting {
     pub reason: WaitReason,
     /// Number of queued statements in the same pool that will start before this one. Those on other endpoints count
-    /// only if the pool has a limit.
+    /// only if the pool has a limit. With [`WaitReason::EarlierStatement`]: the earlier statements of its session that
+    /// have not ended.
     pub ahead: u64,
 }
 
@@ -58,14 +61,16 @@ impl Registry {
         statements: impl IntoIterator<Item = &'a StatementRecord>,
     ) -> BTreeMap<JobId, Waiting> {
         let mut queues: BTreeMap<(&str, &str), BTreeMap<JobId, &StatementRecord>> = BTreeMap::new();
+        let mut waiting = BTreeMap::new();
         for statement in statements {
-            if statement.state() == StatementState::Queued {
+            if let Some(in_session) = self.waiting_in_session(statement) {
+                waiting.insert(JobId(statement.job), in_session);
+            } else if statement.state() == StatementState::Queued {
                 let queue = (statement.endpoint.as_str(), statement.pool.as_str());
                 let wanted = queues.entry(queue).or_default();
                 wanted.insert(JobId(statement.job), statement);
             }
         }
-        let mut waiting = BTreeMap::new();
         for ((endpoint, pool), wanted) in queues {
             let is_at_limit = self
                 .pool(pool)
@@ -78,6 +83,21 @@ impl Registry {
             }
         }
         waiting
+    }
+
+    /// The oldest statement of a session that has not ended.
+    pub(super) fn first_active(&self, session: &str) -> Option<JobId> {
+        self.index.sessions.get(session)?.active.first().copied()
+    }
+
+    /// The statement's place in its session; `None` if it waits for no earlier statement.
+    fn waiting_in_session(&self, statement: &StatementRecord) -> Option<Waiting> {
+        let jobs = self.index.sessions.get(&statement.session_id);
+        let active = &jobs.filter(|_| statement.waits_for_earlier)?.active;
+        Some(Waiting {
+            reason: WaitReason::EarlierStatement(*active.first()?),
+            ahead: active.range(..JobId(statement.job)).count() as u64,
+        })
     }
 
     /// The reason why the statement waits. If there are several reasons, returns the reason that will last longest.
@@ -109,7 +129,12 @@ impl Registry {
             for (session, share) in sessions {
                 let session = self.records.sessions.get(session);
                 let open = session.is_some_and(|session| is_open(session));
-                let queued = share.queued.iter().map(|job| (!open, *job));
+                let is_in_queue = |job: &&JobId| {
+                    self.statement(**job)
+                        .is_some_and(|it| !it.waits_for_earlier)
+                };
+                let queued = share.queued.iter().filter(is_in_queue);
+                let queued = queued.map(|job| (!open, *job));
                 own.extend(turns(fair, share.running, queued));
             }
             own.sort();

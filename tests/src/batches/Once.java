@@ -8,6 +8,11 @@ public final class Once {
 
   /** @param args a folder for the note, a name, the number of lines to write, and for how many ms to run */
   public static void main(String[] args) throws Exception {
+    if (args[1].equals("throws")) {
+      // Its thread would keep the JVM alive for ever.
+      new java.util.Timer();
+      throw new IllegalStateException("no input");
+    }
     Path note = Path.of(args[0], args[1]);
     Files.writeString(note, "ran\n", StandardOpenOption.CREATE, StandardOpenOption.APPEND);
     int lines = Integer.parseInt(args[2]);

@@ -112,6 +112,9 @@ async fn drive(order: &Value) -> Result<()> {
     let words: Vec<_> = submit.command.iter().map(String::as_str).collect();
     let options = words.chunks(2).take_while(|it| it[0].starts_with("--"));
     let arguments = words.iter().skip(options.count() * 2 + 1);
+    for note in &submit.notes {
+        driver.print(&format!("[Libra] {note}")).await?;
+    }
     let mut exit_code = 0;
     for argument in arguments {
         match argument.split_once('=') {
@@ -157,6 +160,8 @@ impl Driver {
             log_length: Some(self.log.len() as u64),
             log_copies: vec![1],
             usage: None,
+            reads: Vec::new(),
+            writes: Vec::new(),
         };
         let request = self
             .http

@@ -1,5 +1,6 @@
 //! Batches on a real Standalone cluster, and on a real YARN.
 
+mod as_before;
 mod submission_server;
 mod yarn;
 
@@ -102,7 +103,11 @@ async fn log(api: &Api, batch: &Batch) -> Result<String> {
 async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
     let (spark, reader) = try_join(Standalone::start(8, 8), start_reader()).await?;
     let cluster = spark.configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(1));
-    run_python_programs(&cluster.start().await?, &reader).await?;
+    let cluster = cluster.start().await?;
+    run_python_programs(&cluster, &reader).await?;
+    as_before::a_batch_of_a_former_cluster_needs_no_change(&cluster).await?;
+    as_before::a_jar_whose_main_throws_fails_though_it_leaves_a_thread(&cluster).await?;
+    as_before::a_livy_statement_sees_the_write_before_it(&reader).await?;
     spark.until_empty(TIME_LIMIT).await
 }
 

@@ -62,7 +62,7 @@ pub(super) struct FilterArguments {
     /// Only statements with this tag.
     #[arg(long)]
     tag: Option<String>,
-    /// Only statements that have read or changed this table or view.
+    /// Only statements that have read or changed this table or view. The list also has such batches.
     #[arg(long)]
     table: Option<String>,
     /// Only statements in these states, separated by commas.
@@ -185,6 +185,8 @@ async fn list(
         request.after.clone_from(&page.next);
         all.next = page.next;
         all.statements.extend(page.statements);
+        all.batches.extend(page.batches);
+        all.more_batches |= page.more_batches;
         if request.after.is_empty() {
             break;
         }
@@ -285,7 +287,12 @@ impl Printable for Cancelled {
 
 impl Printable for ListStatementsResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
-        let page = Page::default().grid("no statements", rows(&self.statements, now));
+        let mut all = [self.statements.as_slice(), &self.batches].concat();
+        all.sort_by_key(|it| std::cmp::Reverse(it.submitted_at_ms));
+        let mut page = Page::default().grid("no statements", rows(&all, now));
+        if self.more_batches {
+            page = page.line("there are more batches; --until shows older ones");
+        }
         if self.next.is_empty() {
             page
         } else {

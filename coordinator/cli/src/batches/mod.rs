@@ -1,8 +1,9 @@
 //! `libra submit` and `libra batches`: programs that run once on Spark.
 //!
-//! - `submit`: uploads and runs a program, and follows it to its end. `uploads`: its files.
+//! - `submit`: uploads and runs a program, and follows it to its end. `uploads`: its files. `settings`: its Spark settings.
 //! - `show`: the other commands, and how batches are printed.
 
+mod settings;
 mod show;
 mod submit;
 mod uploads;

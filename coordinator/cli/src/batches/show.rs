@@ -48,6 +48,9 @@ enum BatchesCommand {
         /// Only batches of this user.
         #[arg(long)]
         user: Option<String>,
+        /// Only batches that have read or changed this table or view.
+        #[arg(long)]
+        table: Option<String>,
         /// Shows at most this many.
         #[arg(long, value_name = "NUMBER", default_value = "20", value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
@@ -87,10 +90,16 @@ async fn run(arguments: BatchesArguments) -> Result<(), BatchError> {
             state,
             pool,
             user,
+            table,
             limit,
         } => {
             let mut path = format!("/api/v1/batches?limit={limit}");
-            for (name, value) in [("state", state), ("pool", pool), ("user", user)] {
+            for (name, value) in [
+                ("state", state),
+                ("pool", pool),
+                ("user", user),
+                ("table", table),
+            ] {
                 let value = value.map(|it| utf8_percent_encode(&it, NON_ALPHANUMERIC).to_string());
                 path.extend(value.map(|value| format!("&{name}={value}")));
             }
@@ -156,6 +165,8 @@ impl Printable for Batch {
             ("batch", Cell::text(&self.batch_id)),
             ("state", Cell::text(json_name(self.state))),
             ("arguments", Cell::text(self.args.join(" "))),
+            ("reads", Cell::text(self.reads.join(", "))),
+            ("writes", Cell::text(self.writes.join(", "))),
             ("submitted", time(Some(self.submitted_at))),
             ("started", time(self.started_at)),
             ("completed", time(self.completed_at)),

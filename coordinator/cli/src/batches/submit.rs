@@ -1,6 +1,5 @@
 //! `libra submit`: runs a program, and follows it to its end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,6 +7,7 @@ use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use reqwest::Method;
 use uuid::Uuid;
 
+use super::settings::SettingArguments;
 use super::uploads::Uploads;
 use super::{BatchError, cancel, read, write_log};
 use crate::calls::Calls;
@@ -37,16 +37,13 @@ pub struct SubmitArguments {
     /// The main class of a jar.
     #[arg(long, value_name = "CLASS")]
     class: Option<String>,
-    /// A setting of Spark; may be given several times.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
-    conf: Vec<(String, String)>,
     /// Python files and archives that the program imports, separated by commas.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     py_files: Vec<String>,
     /// Jars for the driver and the executors, separated by commas.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     jars: Vec<String>,
-    /// Files for the working folder of each executor, separated by commas.
+    /// Files for the working folder of the program and of each executor, separated by commas; `a.conf#b.conf` is named `b.conf` there.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     files: Vec<String>,
     /// Archives that are unpacked there, separated by commas; `packages.tar.gz#env` is unpacked as `env`.
@@ -68,18 +65,15 @@ pub struct SubmitArguments {
     #[arg(long)]
     detach: bool,
     /// The user who runs the program.
-    #[arg(long)]
+    #[arg(long, alias = "proxy-user")]
     user: Option<String>,
     /// The REST address of any coordinator.
     #[arg(long, env = "LIBRA_URL", default_value = "http://127.0.0.1:8080")]
     url: RestUrl,
     #[command(flatten)]
     token: TokenArguments,
-}
-
-fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("allowed: KEY=VALUE")?;
-    Ok((key.to_owned(), value.to_owned()))
+    #[command(flatten)]
+    settings: SettingArguments,
 }
 
 /// Runs `libra submit`.
@@ -147,7 +141,7 @@ fn request(arguments: SubmitArguments) -> Result<(Uploads, SubmitBatchRequest), 
         file,
         class_name: arguments.class,
         args: arguments.args,
-        conf: arguments.conf.into_iter().collect::<BTreeMap<_, _>>(),
+        conf: arguments.settings.conf()?,
         py_files: all(&arguments.py_files)?,
         jars: all(&arguments.jars)?,
         files: all(&arguments.files)?,
@@ -251,7 +245,7 @@ mod tests {
 
     #[test]
     fn arguments_of_the_program_come_last() {
-        let line = "libra submit libra:job.py --pool etl --conf a=b=c --jars s3a://x/a.jar,s3a://x/b.jar -- 1 --x";
+        let line = "libra submit libra:job.py --pool etl --conf a=b=c -c spark.driver.memory=1g --driver-memory 2g --driver-java-options -Dx --jars s3a://x/a.jar,s3a://x/b.jar -- 1 --x";
         let ClientCommand::Submit(arguments) =
             Cli::try_parse_from(line.split(' ')).unwrap().command
         else {
@@ -263,6 +257,8 @@ mod tests {
         assert_eq!(request.name.as_deref(), Some("job.py"));
         assert_eq!(request.args, ["1", "--x"]);
         assert_eq!(request.conf["a"], "b=c");
+        assert_eq!(request.conf["spark.driver.memory"], "2g");
+        assert_eq!(request.conf["spark.driver.extraJavaOptions"], "-Dx");
         assert_eq!(request.jars.len(), 2);
         assert!(Cli::try_parse_from(["libra", "submit", "a.py", "1"]).is_err());
     }

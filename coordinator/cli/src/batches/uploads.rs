@@ -54,13 +54,20 @@ impl Uploads {
             return Ok(file.to_owned());
         }
         // `packages.tar.gz#env` is unpacked as `env`.
-        let (path, alias) = match file.split_once('#') {
+        let (path, mut alias) = match file.split_once('#') {
             Some((path, alias)) => (path, format!("#{alias}")),
             None => (file, String::new()),
         };
         let path = Path::new(path);
         let name = path.file_name().map(|name| name.to_string_lossy());
-        let name = name.unwrap_or_default().into_owned();
+        let mut name = name.unwrap_or_default().into_owned();
+        if name.starts_with('.') {
+            // No upload has such a name, but a file in the working folder can have it.
+            if alias.is_empty() {
+                alias = format!("#{name}");
+            }
+            name.insert(0, '_');
+        }
         if !path.is_file() {
             let path = path.display();
             let message = format!(
@@ -161,6 +168,8 @@ mod tests {
             Ok("libra:env.tar.gz#env")
         );
         assert_eq!(uploads.0.len(), 2);
+        let hidden = add(&mut uploads, &path(".env"));
+        assert_eq!(hidden.as_deref(), Ok("libra:_.env#.env"));
         let stored = StoredFile {
             name: "env.tar.gz".to_owned(),
             length: 1,

@@ -287,8 +287,14 @@ impl AdminService {
             .service
             .statements(caller, &filter, after, limit)
             .await?;
+        let batches = self
+            .service
+            .batches_with_table(caller, &filter, after.is_none(), limit)
+            .await?;
         let statements = page.statements.iter();
         Ok(ListStatementsResponse {
+            more_batches: batches.next.is_some(),
+            batches: batches.batches.into_iter().map(Into::into).collect(),
             statements: statements
                 .map(|it| responses::statement_in_list(&self.service, it))
                 .collect(),

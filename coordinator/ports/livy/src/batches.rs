@@ -9,8 +9,7 @@ use http::{StatusCode, header};
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_front::Front;
 use libra_proto::types::BatchId;
-use libra_service::{BatchSubmission, ErrorCode, ServiceError};
-use serde::Deserialize;
+use libra_service::{BatchFilter, BatchSubmission, ErrorCode, ServiceError};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -18,10 +17,11 @@ use crate::body::Body;
 use crate::call::Call;
 use crate::logs::{Logs, Page};
 use crate::refusal::Refusal;
-use crate::request::NewBatch;
+use crate::request::{IdOrName, NewBatch, Window};
 
-/// Number of lines in a page of a log, if the request has no `size`. Also Livy's default.
-const PAGE_LINES: i64 = 100;
+/// How long an ended batch stays in the list. The oldest batch comes first, so old ones would push the others off the
+/// first page. Livy forgets a batch after 10 minutes.
+const LISTED_AFTER_END: Duration = Duration::from_secs(3_600);
 /// Number of log lines in a response that describes a batch.
 const SHOWN_LINES: i64 = 10;
 /// How long the answer to a deletion waits until the program has ended. A program gets 10 s to end by itself.
@@ -64,17 +64,39 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, location, view).into_response())
 }
 
+/// Lists the batches without their logs.
+pub(crate) async fn list(
+    State(front): State<Front>,
+    call: Call,
+    Query(window): Query<Window>,
+) -> Result<Json<Value>, Refusal> {
+    let service = front.service();
+    let ids = service
+        .recent_batches(&call.caller, LISTED_AFTER_END)
+        .await?;
+    let total = ids.len();
+    let batches: Vec<Value> = service.view(|registry| {
+        let wanted = window.of(ids, Window::DEFAULT_SIZE);
+        let records = wanted.filter_map(|id| registry.batch(id));
+        records.map(|it| view(&Batch::of(it), Vec::new())).collect()
+    });
+    let from = window.start().unwrap_or(0);
+    Ok(Json(
+        json!({"from": from, "total": total, "sessions": batches}),
+    ))
+}
+
 pub(crate) async fn show(
     State(front): State<Front>,
     State(logs): State<Logs>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, number).await?;
+    let batch = find(&front, &call, &named).await?;
     let page = logs.page(
         front.service(),
         &call.caller,
-        BatchId(number),
+        BatchId(batch.number()),
         None,
         SHOWN_LINES,
         end_of(&batch),
@@ -87,33 +109,27 @@ pub(crate) async fn show(
 pub(crate) async fn state(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, number).await?;
-    Ok(Json(json!({"id": number, "state": label(batch.state)})))
-}
-
-/// The lines that a client wants to read.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Lines {
-    from: Option<i64>,
-    size: Option<i64>,
+    let batch = find(&front, &call, &named).await?;
+    Ok(Json(
+        json!({"id": batch.number(), "state": label(batch.state)}),
+    ))
 }
 
 pub(crate) async fn log(
     State(front): State<Front>,
     State(logs): State<Logs>,
     call: Call,
-    Path(number): Path<u64>,
-    Query(wanted): Query<Lines>,
+    Path(named): Path<IdOrName>,
+    Query(wanted): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, number).await?;
-    let from = wanted.from.and_then(|from| from.try_into().ok());
-    let size = wanted.size.unwrap_or(PAGE_LINES);
+    let batch = find(&front, &call, &named).await?;
+    let (from, size) = (wanted.start(), wanted.size());
     let page = logs.page(
         front.service(),
         &call.caller,
-        BatchId(number),
+        BatchId(batch.number()),
         from,
         size,
         end_of(&batch),
@@ -129,7 +145,8 @@ pub(crate) async fn log(
         }
         page => page?,
     };
-    let body = json!({"id": number, "from": page.from, "total": page.total, "log": page.lines});
+    let body =
+        json!({"id": batch.number(), "from": page.from, "total": page.total, "log": page.lines});
     Ok(Json(body))
 }
 
@@ -138,32 +155,53 @@ pub(crate) async fn log(
 pub(crate) async fn delete(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let id = BatchId(number);
-    let cancelling = front.service().cancel_batch(&call.caller, id);
-    cancelling.await.map_err(|error| not_found(error, number))?;
+    let id = BatchId(find(&front, &call, &named).await?.number());
+    front.service().cancel_batch(&call.caller, id).await?;
     // Waits for the program's end, so that the next run of the batch does not overlap with this run.
     let until = Instant::now() + STOP_WAIT;
     let _ended = front.service().batch(&call.caller, id, until).await;
     Ok(Json(json!({"msg": "deleted"})))
 }
 
-async fn find(front: &Front, call: &Call, number: u64) -> Result<Batch, ServiceError> {
-    let (id, now) = (BatchId(number), Instant::now());
-    let found = front.service().batch(&call.caller, id, now);
-    found.await.map_err(|error| not_found(error, number))
+async fn find(front: &Front, call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
+    let (service, caller) = (front.service(), &call.caller);
+    let unknown = || ServiceError::new(ErrorCode::BatchNotFound, named.not_found());
+    let id = match named {
+        IdOrName::Id(number) => Some(*number),
+        IdOrName::Name(name) => newest_with_name(front, call, name).await?,
+    };
+    let id = BatchId(id.ok_or_else(unknown)?);
+    let found = service.batch(caller, id, Instant::now()).await;
+    found.map_err(|error| match error.code {
+        ErrorCode::BatchNotFound => ServiceError {
+            is_hidden: error.is_hidden,
+            ..unknown()
+        },
+        _ => error,
+    })
 }
 
-/// Writes the error for an unknown batch as Livy does.
-fn not_found(error: ServiceError, number: u64) -> ServiceError {
-    if error.code != ErrorCode::BatchNotFound {
-        return error;
+/// The number of the caller's newest batch with this name. Without one, the batches of others count if the caller
+/// sees them.
+async fn newest_with_name(
+    front: &Front,
+    call: &Call,
+    name: &str,
+) -> Result<Option<u64>, ServiceError> {
+    for user in [Some(call.caller.user().to_string()), None] {
+        let filter = BatchFilter {
+            user,
+            name: Some(name.to_owned()),
+            ..BatchFilter::default()
+        };
+        let found = front.service().batches(&call.caller, &filter, None, 1);
+        if let Some(batch) = found.await?.batches.first() {
+            return Ok(Some(batch.number()));
+        }
     }
-    ServiceError {
-        message: format!("Session '{number}' not found."),
-        ..error
-    }
+    Ok(None)
 }
 
 /// Why a batch has failed, as the last line of its log: Airflow shows nothing else.

@@ -1,10 +1,10 @@
 //! The port for clients of Apache Livy: Airflow, dbt and the Python package `livy`. They only change the address.
 //!
 //! A Livy batch is a batch of Libra. A Livy session is a Spark session of its own, and runs SQL only. Its statements are
-//! normal statements of Libra.
+//! normal statements of Libra, but run in order.
 //!
 //! - `call`: authentication, limits and audit of a request. `refusal`: error responses.
-//! - `request`: the bodies of requests. `body`: reads them.
+//! - `request`: the bodies, paths and queries of requests. `body`: reads the bodies.
 //! - `batches`, `sessions`, `statements`: the routes. `schema`, `rows`: results in Livy's form. `logs`, `lines`: pages of
 //!   a batch's log.
 //!
@@ -72,20 +72,24 @@ fn router(front: Front) -> Router {
     };
     Router::new()
         .route("/version", get(version))
-        .route("/batches", post(batches::create))
+        .route("/batches", get(batches::list).post(batches::create))
         .route(
             "/batches/{batch}",
             get(batches::show).delete(batches::delete),
         )
         .route("/batches/{batch}/state", get(batches::state))
         .route("/batches/{batch}/log", get(batches::log))
-        .route("/sessions", post(sessions::create))
+        .route("/sessions", get(sessions::list).post(sessions::create))
         .route(
             "/sessions/{session}",
             get(sessions::show).delete(sessions::close),
         )
         .route("/sessions/{session}/state", get(sessions::state))
-        .route("/sessions/{session}/statements", post(statements::run))
+        .route("/sessions/{session}/log", get(sessions::log))
+        .route(
+            "/sessions/{session}/statements",
+            get(statements::list).post(statements::run),
+        )
         .route(
             "/sessions/{session}/statements/{statement}",
             get(statements::show),

@@ -1,4 +1,4 @@
-//! The bodies of requests. Unknown fields are ignored.
+//! The bodies, paths and queries of requests. Unknown fields are ignored.
 //!
 //! PURE: no I/O and no clock.
 
@@ -25,6 +25,60 @@ impl fmt::Display for Scalar {
             Self::Number(number) => number.fmt(formatter),
             Self::Boolean(boolean) => boolean.fmt(formatter),
         }
+    }
+}
+
+/// A session or a batch in a path. As in Livy, digits are an id, and all else is a name.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "String")]
+pub(crate) enum IdOrName {
+    Id(u64),
+    Name(String),
+}
+
+impl From<String> for IdOrName {
+    fn from(text: String) -> Self {
+        let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
+        let id = text.parse().ok().filter(|_| is_number);
+        id.map_or(Self::Name(text), Self::Id)
+    }
+}
+
+impl IdOrName {
+    /// Livy's message if there is no such session or batch.
+    pub(crate) fn not_found(&self) -> String {
+        match self {
+            Self::Id(id) => format!("Session '{id}' not found."),
+            Self::Name(name) => format!("Session '{name}' not found."),
+        }
+    }
+}
+
+/// The part of a list or a log that a client wants.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(crate) struct Window {
+    from: Option<i64>,
+    size: Option<i64>,
+}
+
+impl Window {
+    /// The size of a page if the request has none. Also Livy's default.
+    pub(crate) const DEFAULT_SIZE: i64 = 100;
+
+    /// The first position, from 0; `None` if the request has none, or a negative one.
+    pub(crate) fn start(self) -> Option<u64> {
+        self.from.and_then(|from| from.try_into().ok())
+    }
+
+    pub(crate) fn size(self) -> i64 {
+        self.size.unwrap_or(Self::DEFAULT_SIZE)
+    }
+
+    /// The wanted items of a list. A negative size means all.
+    pub(crate) fn of<T>(self, items: Vec<T>, default_size: i64) -> impl Iterator<Item = T> {
+        let from = usize::try_from(self.start().unwrap_or(0)).unwrap_or(usize::MAX);
+        let size = usize::try_from(self.size.unwrap_or(default_size)).unwrap_or(usize::MAX);
+        items.into_iter().skip(from).take(size)
     }
 }
 

@@ -6,28 +6,35 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_front::Front;
 use libra_proto::admin::SessionState;
+use libra_proto::registry::{LivySession, SessionRecord};
+use libra_proto::secrets;
 use libra_proto::types::SessionId;
 use libra_service::{
     ErrorCode, NewClientSession, Service, ServiceError, SessionFilter, SessionSnapshot,
-    client_session_id, is_fixed_conf,
+    client_session_id, ignored_in_livy_session,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 use crate::body::Body;
 use crate::call::Call;
+use crate::lines::range;
 use crate::refusal::Refusal;
-use crate::request::{NewSession, Resources};
+use crate::request::{IdOrName, NewSession, Resources, Window};
 
 /// The upper 64 bits of the UUID of each Livy session. They begin with `Livy` in ASCII.
 const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;
 /// Number of bits in a session number: few enough for all programs to read it, and enough to avoid random collisions.
 const NUMBER_BITS: u32 = 53;
+const MAX_NAME_BYTES: usize = 256;
+/// Maximum length of a line that names ignored settings, in characters. The registry keeps these lines.
+const MAX_NOTE_CHARS: usize = 4_096;
 
 fn uuid_of(number: u64) -> String {
     Uuid::from_u64_pair(UUID_PREFIX, number).to_string()
@@ -38,28 +45,76 @@ fn new_number() -> u64 {
     (random & ((1 << NUMBER_BITS) - 1)).max(1)
 }
 
-/// Whether the registry's id belongs to the session with this number.
-pub(crate) fn has_number(id: &str, number: u64) -> bool {
-    id.starts_with(&uuid_of(number))
+/// The number in the registry's id of a session; `None` if it is no Livy session.
+pub(crate) fn number_of(id: &str) -> Option<u64> {
+    let uuid = Uuid::try_parse(id.get(..Hyphenated::LENGTH)?).ok()?;
+    let (prefix, number) = uuid.as_u64_pair();
+    (prefix == UUID_PREFIX).then_some(number)
 }
 
-fn unknown(number: u64) -> ServiceError {
-    let message = format!("Session '{number}' not found.");
-    ServiceError::new(ErrorCode::SessionNotFound, message)
+fn unknown(named: &IdOrName) -> ServiceError {
+    ServiceError::new(ErrorCode::SessionNotFound, named.not_found())
 }
 
-/// Finds a session by its number. Closed sessions do not exist any more for Livy's clients.
+fn livy_of(record: &SessionRecord) -> Option<&LivySession> {
+    record.client.as_ref()?.livy.as_ref()
+}
+
+/// Whether the session is the caller's, or the caller has created it for a `proxyUser`.
+fn is_own(call: &Call, record: &SessionRecord) -> bool {
+    let user = call.caller.user().as_str();
+    record.user == user || livy_of(record).is_some_and(|it| it.creator == user)
+}
+
+/// The Livy sessions that the caller may see, the oldest first. Closed sessions do not exist any more for Livy's clients.
+async fn visible(service: &Service, call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
+    let all = SessionFilter::default();
+    let page = service.sessions(&call.caller, &all, None, usize::MAX);
+    let mut sessions = page.await?.sessions;
+    sessions.retain(|it| {
+        number_of(&it.record.session_id).is_some() && it.state != SessionState::Closed
+    });
+    sessions.sort_by_key(|it| it.record.created_at_ms);
+    Ok(sessions)
+}
+
+/// Finds a session. A name means the caller's newest session with this name. Without one, the sessions of others count if
+/// the caller sees them.
 pub(crate) async fn find(
+    service: &Service,
+    call: &Call,
+    named: &IdOrName,
+) -> Result<SessionSnapshot, ServiceError> {
+    match named {
+        IdOrName::Id(number) => with_number(service, call, *number).await,
+        IdOrName::Name(name) => {
+            let sessions = visible(service, call).await?.into_iter();
+            let found =
+                sessions.filter(|it| livy_of(&it.record).is_some_and(|it| it.name == *name));
+            // Of equal ones, this takes the last.
+            let found = found.max_by_key(|it| is_own(call, &it.record));
+            found.ok_or_else(|| unknown(named))
+        }
+    }
+}
+
+/// The number of a session that [`find`] has returned.
+pub(crate) fn number(session: &SessionSnapshot) -> u64 {
+    number_of(&session.record.session_id).unwrap_or_default()
+}
+
+async fn with_number(
     service: &Service,
     call: &Call,
     number: u64,
 ) -> Result<SessionSnapshot, ServiceError> {
+    let unknown = || unknown(&IdOrName::Id(number));
     // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
-    let before: SessionId = uuid_of(number).parse().map_err(|_| unknown(number))?;
+    let before: SessionId = uuid_of(number).parse().map_err(|_| unknown())?;
     let all = SessionFilter::default();
     let page = service.sessions(&call.caller, &all, Some(&before), 1);
     let found = page.await?.sessions.into_iter().next();
-    let is_it = |id: &str| has_number(id, number);
+    let is_it = |id: &str| number_of(id) == Some(number);
     let found = found.filter(|it| is_it(&it.record.session_id));
     let found = found.filter(|it| it.state != SessionState::Closed);
     found.ok_or_else(|| {
@@ -67,7 +122,7 @@ pub(crate) async fn find(
         ServiceError {
             // If the session belongs to another user, the audit log shows that somebody has tried to use it.
             is_hidden: next(&before).is_some_and(|it| is_it(&it.session_id)),
-            ..unknown(number)
+            ..unknown()
         }
     })
 }
@@ -79,15 +134,21 @@ pub(crate) async fn create(
 ) -> Result<Response, Refusal> {
     let service = front.service();
     check(&body)?;
+    let creator = call.caller.user().to_string();
     let call = call.on_behalf_of(body.resources.proxy_user.as_deref())?;
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-    let (conf, ignored) = conf(service, &body.resources);
+    let (conf, notes) = conf(service, &body.resources);
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool: call.pool(service, body.resources.queue.as_deref()),
         conf,
+        livy: Some(LivySession {
+            name: body.resources.name.unwrap_or_default(),
+            creator,
+            log: notes.clone(),
+        }),
         ..NewClientSession::default()
     };
     match service.open_client_session(&call.caller, &id, new).await {
@@ -97,14 +158,12 @@ pub(crate) async fn create(
             if [ErrorCode::SessionStarting, ErrorCode::SessionFailed].contains(&error.code) => {}
         Err(error) => return Err(error.into()),
     }
-    let session = find(service, &call, number).await?;
-    let mut view = view(number, &session);
-    if !ignored.is_empty() {
-        let line = format!(
-            "Ignored, because all sessions share the Spark servers: {}",
-            ignored.join(", ")
-        );
-        view["log"] = json!([line]);
+    let session = with_number(service, &call, number).await?;
+    let mut view = view(&session);
+    if livy_of(&session.record).is_none() {
+        let upgrade = "Until all coordinators are upgraded, sessions have no names, and statements do not wait for \
+                       earlier ones";
+        view["log"] = json!([notes, vec![upgrade.to_owned()], log_of(&session.record)].concat());
     }
     let location = [(header::LOCATION, format!("/sessions/{number}"))];
     Ok((StatusCode::CREATED, location, Json(view)).into_response())
@@ -119,6 +178,17 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
     }
     let resources = &body.resources;
+    if let Some(name) = resources
+        .name
+        .as_ref()
+        .filter(|it| it.len() > MAX_NAME_BYTES)
+    {
+        let message = format!(
+            "`name` has {} bytes, at most {MAX_NAME_BYTES} are allowed",
+            name.len()
+        );
+        return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
+    }
     let files = [
         ("jars", &resources.jars),
         ("pyFiles", &resources.py_files),
@@ -139,55 +209,90 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
     }
 }
 
-/// Returns the settings of a new session, and the names of the settings that cannot have an effect. On a shared Spark
-/// server, memory and cores are the same for all sessions.
+/// Returns the settings of a new session, and lines for its log that name the ignored ones.
 fn conf(service: &Service, resources: &Resources) -> (BTreeMap<String, String>, Vec<String>) {
+    let config = service.config();
     let mut conf = resources.conf();
-    let mut ignored = Vec::new();
-    if !service.config().launches() {
-        conf.retain(|key, _| {
-            let is_fixed = is_fixed_conf(key);
-            if is_fixed {
-                ignored.push(key.clone());
-            }
-            !is_fixed
-        });
-    }
-    (conf, ignored)
+    let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    conf.retain(|key, _| {
+        let reason = ignored_in_livy_session(&config, key);
+        if let Some(reason) = reason {
+            ignored.entry(reason).or_default().push(key.clone());
+        }
+        reason.is_none()
+    });
+    let notes = ignored.into_iter().map(|(reason, keys)| {
+        let line = format!("Ignored, because {reason}: {}", keys.join(", "));
+        line.chars().take(MAX_NOTE_CHARS).collect()
+    });
+    (conf, notes.collect())
+}
+
+/// Lists only the caller's own sessions, also for an administrator: sparkmagic's `%%cleanup` deletes all that it gets.
+pub(crate) async fn list(
+    State(front): State<Front>,
+    call: Call,
+    Query(window): Query<Window>,
+) -> Result<Json<Value>, Refusal> {
+    let mut sessions = visible(front.service(), &call).await?;
+    sessions.retain(|it| is_own(&call, &it.record));
+    let (from, total) = (window.start().unwrap_or(0), sessions.len());
+    let wanted = window.of(sessions, Window::DEFAULT_SIZE);
+    let views: Vec<Value> = wanted.map(|it| view(&it)).collect();
+    Ok(Json(
+        json!({"from": from, "total": total, "sessions": views}),
+    ))
+}
+
+pub(crate) async fn log(
+    State(front): State<Front>,
+    call: Call,
+    Path(named): Path<IdOrName>,
+    Query(window): Query<Window>,
+) -> Result<Json<Value>, Refusal> {
+    let session = find(front.service(), &call, &named).await?;
+    let lines = log_of(&session.record);
+    let total = lines.len() as u64;
+    let (from, end) = range(total, window.start(), window.size());
+    let wanted = (0..).zip(lines).filter(|(at, _)| (from..end).contains(at));
+    let lines: Vec<String> = wanted.map(|(_, line)| line).collect();
+    let body = json!({"id": number(&session), "from": from, "total": total, "log": lines});
+    Ok(Json(body))
 }
 
 pub(crate) async fn show(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, number).await?;
-    let is_own = session.record.user == call.caller.user().as_str();
+    let session = find(front.service(), &call, &named).await?;
     if let Ok(id) = session.record.session_id.parse()
-        && is_own
+        && is_own(&call, &session.record)
     {
         front.service().touch_client_session(&id).await;
     }
-    Ok(Json(view(number, &session)))
+    Ok(Json(view(&session)))
 }
 
 pub(crate) async fn state(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, number).await?;
-    Ok(Json(json!({"id": number, "state": label(session.state)})))
+    let session = find(front.service(), &call, &named).await?;
+    Ok(Json(
+        json!({"id": number(&session), "state": label(session.state)}),
+    ))
 }
 
 pub(crate) async fn close(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, number).await?;
+    let session = find(front.service(), &call, &named).await?;
     let id = session.record.session_id.parse();
-    let id = id.map_err(|_| unknown(number))?;
+    let id = id.map_err(|_| unknown(&named))?;
     let call = call.for_owner(&session.record.user)?;
     front
         .service()
@@ -206,22 +311,29 @@ fn label(state: SessionState) -> &'static str {
     }
 }
 
-fn view(number: u64, session: &SessionSnapshot) -> Value {
+/// The ignored settings of a session, and why it has failed.
+fn log_of(record: &SessionRecord) -> Vec<String> {
+    let notes = livy_of(record).into_iter().flat_map(|it| it.log.clone());
+    let error = record.error.iter().flat_map(|error| error.message.lines());
+    notes.chain(error.map(str::to_owned)).collect()
+}
+
+fn view(session: &SessionSnapshot) -> Value {
     let record = &session.record;
     let incarnation = record.incarnation.clone().unwrap_or_default();
     let known = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-    let error = record.error.as_ref().map(|error| error.message.lines());
-    let log: Vec<&str> = error.into_iter().flatten().collect();
     json!({
-        "id": number,
-        "name": null,
+        "id": number(session),
+        "name": livy_of(record).and_then(|it| known(&it.name)),
         "owner": record.user,
         "proxyUser": record.user,
         "kind": "sql",
         "state": label(session.state),
         "appId": known(&incarnation.app_id),
         "appInfo": {"driverLogUrl": null, "sparkUiUrl": known(&incarnation.spark_ui_url)},
-        "log": log,
+        "conf": secrets::redact_conf(&record.conf),
+        "queue": record.client.as_ref().and_then(|it| known(&it.pool)),
+        "log": log_of(record),
     })
 }
 
@@ -235,8 +347,8 @@ mod tests {
         assert_ne!(number, other);
         assert!((1..1 << NUMBER_BITS).contains(&number));
         let id = client_session_id(&"ann".parse().unwrap(), &uuid_of(number)).unwrap();
-        assert!(has_number(id.as_str(), number));
-        assert!(!has_number(id.as_str(), other));
+        assert_eq!(number_of(id.as_str()), Some(number));
+        assert_eq!(number_of(&Uuid::nil().to_string()), None);
         assert!(uuid_of(number).as_str() < id.as_str());
     }
 

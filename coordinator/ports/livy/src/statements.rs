@@ -3,22 +3,24 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Statement, SubmitRequest};
 use libra_front::Front;
 use libra_proto::registry::{StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
-use libra_service::{Client, ErrorCode, Service, ServiceError, StatementSnapshot, Submission};
-use serde::Serialize;
+use libra_service::{
+    Client, ErrorCode, Service, ServiceError, StatementFilter, StatementSnapshot, Submission,
+};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::body::Body;
 use crate::call::Call;
 use crate::refusal::Refusal;
-use crate::request::NewStatement;
+use crate::request::{IdOrName, NewStatement, Window};
 use crate::rows::Table;
 use crate::{rows, sessions};
 
@@ -28,11 +30,13 @@ const END_WAIT: Duration = Duration::from_secs(1);
 /// How long a request waits for a result if the nodes that hold the result do not answer.
 const RESULT_WAIT: Duration = Duration::from_secs(30);
 const RETRY_EVERY: Duration = Duration::from_millis(200);
+/// The list of a session has this many of its newest statements, as in Livy. It also has all that have not ended.
+const LISTED: usize = 100;
 
 pub(crate) async fn run(
     State(front): State<Front>,
     call: Call,
-    Path(number): Path<u64>,
+    Path(named): Path<IdOrName>,
     Body(body): Body<NewStatement>,
 ) -> Result<Response, Refusal> {
     let service = front.service();
@@ -40,7 +44,7 @@ pub(crate) async fn run(
         let message = format!("sessions run SQL only, but the statement has the kind `{kind}`");
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let session = sessions::find(service, &call, number).await?;
+    let session = sessions::find(service, &call, &named).await?;
     let record = &session.record;
     let call = call.for_owner(&record.user)?;
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
@@ -55,18 +59,24 @@ pub(crate) async fn run(
         idempotency_key: String::new(),
         body_hash: Vec::new(),
         source: StatementSource::Rest,
-        client: Some(Client::InOpenSession),
+        client: Some(Client::InOrder),
         trace_context: None,
     };
     let statement = service.submit(&call.caller, submission).await?.statement;
     let job = statement.job();
     // The statement is accepted, so the client must get its number even if nothing more can be read.
-    let waiting = service.until_ended(job, None, Instant::now() + END_WAIT);
+    let wait = if statement.record.waits_for_earlier {
+        Duration::ZERO
+    } else {
+        END_WAIT
+    };
+    let waiting = service.until_ended(job, None, Instant::now() + wait);
     let statement = waiting.await.unwrap_or(statement);
     let view = match view(service, &call, &statement).await {
         Ok(view) => view,
         Err(_) => View::new(&statement, "running"),
     };
+    let number = sessions::number(&session);
     let location = format!("/sessions/{number}/statements/{}", job.0);
     Ok((
         StatusCode::CREATED,
@@ -79,21 +89,105 @@ pub(crate) async fn run(
 pub(crate) async fn show(
     State(front): State<Front>,
     call: Call,
-    Path((number, statement)): Path<(u64, u64)>,
+    Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<View>, Refusal> {
     let service = front.service();
-    let job = find(service, &call, number, statement).await?.job();
+    let job = find(service, &call, &named, statement).await?.job();
     let until = Instant::now() + END_WAIT;
     let waiting = service.await_statement(&call.caller, job, None, until);
     let statement = waiting.await?;
     let until = Instant::now() + RESULT_WAIT;
+    Ok(Json(view_by(service, &call, &statement, until).await?))
+}
+
+/// The order of a list: `desc`, or else the oldest first.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Order {
+    order: Option<String>,
+}
+
+/// The statements of a session. This is no `Value`, because that would round decimals.
+#[derive(Debug, Serialize)]
+pub(crate) struct List {
+    total_statements: usize,
+    statements: Vec<View>,
+}
+
+pub(crate) async fn list(
+    State(front): State<Front>,
+    call: Call,
+    Path(named): Path<IdOrName>,
+    Query(window): Query<Window>,
+    Query(Order { order }): Query<Order>,
+) -> Result<Json<List>, Refusal> {
+    let service = front.service();
+    let session = sessions::find(service, &call, &named).await?;
+    let mut all = newest(service, &call, session_id(&session.record.session_id)?).await?;
+    if !order.is_some_and(|it| it.trim().eq_ignore_ascii_case("desc")) {
+        all.reverse();
+    }
+    let total_statements = all.len();
+    let until = Instant::now() + RESULT_WAIT;
+    let mut statements = Vec::new();
+    for statement in window.of(all, i64::MAX) {
+        statements.push(match view_by(service, &call, &statement, until).await {
+            Ok(view) => view,
+            Err(error) if error.code == ErrorCode::Forbidden => return Err(error.into()),
+            // A result that has expired or is lost must not hide the other statements.
+            Err(error) => {
+                let message = format!("The statement has succeeded, but {}", error.message);
+                View::ended(&statement, Output::error(&statement, message))
+            }
+        });
+    }
+    Ok(Json(List {
+        total_statements,
+        statements,
+    }))
+}
+
+/// The statements that the list of a session has, the newest first.
+async fn newest(
+    service: &Service,
+    call: &Call,
+    session: SessionId,
+) -> Result<Vec<StatementSnapshot>, ServiceError> {
+    let filter = StatementFilter {
+        session: Some(session),
+        ..StatementFilter::default()
+    };
+    let (mut all, mut after) = (Vec::new(), None);
     loop {
-        match view(service, &call, &statement).await {
-            // The node with the result may have just failed. Clients do not ask again after an error.
+        let page = service
+            .statements(&call.caller, &filter, after, LISTED)
+            .await?;
+        for statement in page.statements {
+            if all.len() >= LISTED && statement.record.state().has_ended() {
+                return Ok(all);
+            }
+            all.push(statement);
+        }
+        after = page.next;
+        if after.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+/// Like [`view`], but tries again until `until` if no node with the result answers. That node may have just failed, and
+/// clients do not ask again after an error.
+async fn view_by(
+    service: &Service,
+    call: &Call,
+    statement: &StatementSnapshot,
+    until: Instant,
+) -> Result<View, ServiceError> {
+    loop {
+        match view(service, call, statement).await {
             Err(error) if error.code.kind().status == 503 && Instant::now() < until => {
                 sleep(RETRY_EVERY).await;
             }
-            view => return Ok(Json(view?)),
+            view => return view,
         }
     }
 }
@@ -101,10 +195,10 @@ pub(crate) async fn show(
 pub(crate) async fn cancel(
     State(front): State<Front>,
     call: Call,
-    Path((number, statement)): Path<(u64, u64)>,
+    Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<Value>, Refusal> {
     let service = front.service();
-    let found = find(service, &call, number, statement).await?;
+    let found = find(service, &call, &named, statement).await?;
     service.cancel(&call.caller, found.job(), None).await?;
     Ok(Json(json!({"msg": "canceled"})))
 }
@@ -114,13 +208,18 @@ fn session_id(id: &str) -> Result<SessionId, ServiceError> {
         .map_err(|_| ServiceError::internal("a session has no valid id"))
 }
 
-/// Finds a statement that belongs to the Livy session with the given number.
+/// Finds a statement that belongs to this Livy session.
 async fn find(
     service: &Service,
     call: &Call,
-    session: u64,
+    named: &IdOrName,
     statement: u64,
 ) -> Result<StatementSnapshot, ServiceError> {
+    let session = match named {
+        // The statement can be read after its session has ended.
+        IdOrName::Id(number) => *number,
+        IdOrName::Name(_) => sessions::number(&sessions::find(service, call, named).await?),
+    };
     let unknown = || {
         let message = format!("Statement '{statement}' not found in session '{session}'.");
         ServiceError::new(ErrorCode::StatementNotFound, message)
@@ -133,7 +232,7 @@ async fn find(
         },
         _ => error,
     })?;
-    if sessions::has_number(&found.record.session_id, session) {
+    if sessions::number_of(&found.record.session_id) == Some(session) {
         Ok(found)
     } else {
         Err(unknown())
@@ -160,11 +259,7 @@ async fn view(
         StatementState::Running => return Ok(View::new(statement, "running")),
         _ => return Ok(View::new(statement, "waiting")),
     };
-    Ok(View {
-        output: Some(output),
-        progress: 1.0,
-        ..View::new(statement, "available")
-    })
+    Ok(View::ended(statement, output))
 }
 
 /// A statement as Livy shows it.
@@ -202,7 +297,26 @@ pub(crate) struct Data {
     table: Table,
 }
 
+impl Output {
+    fn error(statement: &StatementSnapshot, message: String) -> Self {
+        Self::Error {
+            execution_count: statement.record.job,
+            ename: "Error",
+            traceback: message.lines().map(|line| format!("{line}\n")).collect(),
+            evalue: message,
+        }
+    }
+}
+
 impl View {
+    fn ended(statement: &StatementSnapshot, output: Output) -> Self {
+        Self {
+            output: Some(output),
+            progress: 1.0,
+            ..Self::new(statement, "available")
+        }
+    }
+
     /// The statement without its output.
     fn new(statement: &StatementSnapshot, state: &'static str) -> Self {
         let record = &statement.record;
@@ -228,10 +342,5 @@ fn error_of(statement: &StatementSnapshot) -> Output {
         Some(error) => format!("[{}] {}", error.error_class, error.message),
         None => "The statement was cancelled".to_owned(),
     };
-    Output::Error {
-        execution_count: statement.record.job,
-        ename: "Error",
-        traceback: message.lines().map(|line| format!("{line}\n")).collect(),
-        evalue: message,
-    }
+    Output::error(statement, message)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::peer::{HistoryBlock, ReadHistoryRequest, ReadHistoryResponse};
-use libra_proto::registry::BatchRecord;
+use libra_proto::registry::{BatchRecord, StatementRecord};
 use libra_proto::types::BatchId;
 use libra_raft::Handle;
 use prost::Message;
@@ -15,6 +15,7 @@ use rusqlite::{OptionalExtension, params_from_iter};
 use tokio::time::sleep;
 
 use super::batch_table;
+use super::filter::StatementFilter;
 use super::store::{History, HistoryError};
 use super::sums::Additions;
 
@@ -30,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(300);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Which batches to find in the history.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct BatchSearch {
     pub user: Option<String>,
     pub pool: Option<String>,
@@ -38,6 +39,47 @@ pub struct BatchSearch {
     pub state: Option<i32>,
     /// Only batches with these numbers.
     pub numbers: Range<u64>,
+    pub name: Option<String>,
+    /// Only batches that this filter would select if they were statements, at the time `now_ms`.
+    pub as_statement: Option<StatementFilter>,
+    pub now_ms: u64,
+}
+
+impl BatchSearch {
+    /// Whether the batch meets all conditions.
+    pub fn matches(&self, batch: &BatchRecord) -> bool {
+        let is = |wanted: &Option<String>, value: &str| {
+            wanted.as_ref().is_none_or(|wanted| wanted == value)
+        };
+        let filter = self.as_statement.as_ref();
+        is(&self.user, &batch.user)
+            && is(&self.pool, &batch.pool)
+            && is(&self.name, &batch.name)
+            && self.state.is_none_or(|state| state == batch.state)
+            && self.numbers.contains(&batch.batch)
+            && filter.is_none_or(|it| it.matches(&as_statement(batch), self.now_ms))
+    }
+}
+
+/// The fields of a batch that a filter of statements reads. The batch has no statement id and no session.
+fn as_statement(batch: &BatchRecord) -> StatementRecord {
+    let file = batch.program.as_ref().map(|it| it.file.clone());
+    StatementRecord {
+        user: batch.user.clone(),
+        pool: batch.pool.clone(),
+        tags: batch.tags.clone(),
+        state: libra_api::BatchState::from(batch.state())
+            .of_statement()
+            .into(),
+        code: file.unwrap_or_default(),
+        description: Some(batch.name.clone()),
+        submitted_at_ms: batch.submitted_at_ms,
+        started_at_ms: batch.started_at_ms,
+        completed_at_ms: batch.completed_at_ms,
+        reads: batch.reads.clone(),
+        writes: batch.writes.clone(),
+        ..StatementRecord::default()
+    }
 }
 
 /// Writes each batch to the history soon after its end, until the registry closes. Starts with all ended batches in the
@@ -114,8 +156,8 @@ impl History {
             let mut values = vec![number(search.numbers.start), number(search.numbers.end)];
             let mut sql = "SELECT record FROM batches WHERE batch >= ? AND batch < ?".to_owned();
             let conditions = [
-                ("user", search.user.map(Value::Text)),
-                ("pool", search.pool.map(Value::Text)),
+                ("user", search.user.clone().map(Value::Text)),
+                ("pool", search.pool.clone().map(Value::Text)),
                 ("state", search.state.map(|it| Value::Integer(it.into()))),
             ];
             for (column, value) in conditions {
@@ -124,14 +166,18 @@ impl History {
                     values.push(value);
                 }
             }
-            sql.push_str(" ORDER BY batch DESC LIMIT ?");
-            values.push(number(limit as u64));
+            sql.push_str(" ORDER BY batch DESC");
             let mut query = connection.prepare_cached(&sql)?;
             let mut rows = query.query(params_from_iter(values))?;
             let mut found = Vec::new();
-            while let Some(row) = rows.next()? {
+            while found.len() < limit
+                && let Some(row) = rows.next()?
+            {
                 let record: Vec<u8> = row.get(0)?;
-                found.push(BatchRecord::decode(record.as_slice())?);
+                let batch = BatchRecord::decode(record.as_slice())?;
+                if search.matches(&batch) {
+                    found.push(batch);
+                }
             }
             Ok(found)
         })

@@ -78,8 +78,8 @@ pub(super) fn write_value(
 fn needs_quotes(cells: &Cells<'_>, options: RenderOptions) -> bool {
     match cells {
         Cells::Long(_) => options.bigint_as_string,
-        Cells::Decimal(..)
-        | Cells::Binary(_)
+        Cells::Decimal(..) => !options.decimal_as_number,
+        Cells::Binary(_)
         | Cells::Spatial(..)
         | Cells::Date(_)
         | Cells::Timestamp(..)

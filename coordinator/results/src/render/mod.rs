@@ -43,6 +43,8 @@ pub struct RenderOptions {
     /// Writes `bigint` values as strings, for clients that read all numbers as floats. Numbers in a variant stay
     /// numbers.
     pub bigint_as_string: bool,
+    /// Writes decimals as numbers with all their digits, as Livy does.
+    pub decimal_as_number: bool,
 }
 
 /// The columns of a result's schema.

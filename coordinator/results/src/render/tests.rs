@@ -87,6 +87,7 @@ fn integers() {
     check(long(), longs.clone(), &same(&["9223372036854775807", "0"]));
     let strings = RenderOptions {
         bigint_as_string: true,
+        ..RenderOptions::default()
     };
     let rows = json(&long(), &longs, strings);
     assert_eq!(rows, [r#"["9223372036854775807"]"#, r#"["0"]"#, "[null]"]);

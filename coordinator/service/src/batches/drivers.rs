@@ -3,6 +3,7 @@
 //! **Invariant:** a driver may run the program only after the registry has admitted it (invariant I14 in
 //! `ARCHITECTURE.md`). A repeated report gets the same answer.
 
+use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use libra_proto::registry::{
 };
 use libra_proto::secrets;
 use libra_proto::types::{BatchId, ErrorClass, NodeId};
+use libra_raft::registry::{LIVY_LEVEL, Registry};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
@@ -26,6 +28,8 @@ use crate::{Caller, Service, ServiceError, batch_submit};
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 /// Maximum size of the exception that a batch's record contains, in bytes. The log has the rest.
 const MAX_ERROR_BYTES: usize = 8 << 10;
+/// Maximum size of the names of the tables that a batch has read, in bytes. The same holds for those that it has changed.
+const MAX_TABLE_BYTES: usize = 64 << 10;
 /// If a signal ends a program, the exit code is this value plus the signal's number.
 const FIRST_SIGNAL_CODE: i32 = 128;
 
@@ -124,7 +128,7 @@ impl Service {
         let submit = batch_submit(&config, &launch, &batch);
         let files = batch.uploads.iter().map(|upload| BatchFile {
             name: upload.name.clone(),
-            url: format!("/spark/batches/{id}/files/{}", upload.name),
+            url: format!("/spark/batches/{id}/files/{}", url_segment(&upload.name)),
             sha256: StoredFile::of(upload).sha256,
         });
         Ok(BatchDriverResponse {
@@ -155,7 +159,10 @@ impl Service {
         let present: Vec<u64> = holders.iter().map(|it| it.node_id).collect();
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
         let usage = report.usage.map(Into::into).or(batch.usage);
-        if driver == known && usage == batch.usage && !has_new_node {
+        let (reads, writes) = (first_names(&report.reads), first_names(&report.writes));
+        let has_new_tables = (reads.len() > batch.reads.len() || writes.len() > batch.writes.len())
+            && self.view(Registry::feature_level) >= LIVY_LEVEL;
+        if driver == known && usage == batch.usage && !has_new_node && !has_new_tables {
             return Ok(Arc::clone(batch));
         }
         let update = command::Kind::UpdateBatch(UpdateBatch {
@@ -163,6 +170,8 @@ impl Service {
             driver: Some(driver),
             log_nodes: if has_new_node { wanted } else { Vec::new() },
             usage,
+            reads: if has_new_tables { reads } else { Vec::new() },
+            writes: if has_new_tables { writes } else { Vec::new() },
         });
         match self.try_propose(caller, update).await? {
             // The registry refuses the change if the batch has ended in the meantime.
@@ -293,6 +302,29 @@ impl Service {
     }
 }
 
+/// The first names of tables that fit into a batch's record.
+fn first_names(names: &[String]) -> Vec<String> {
+    let mut bytes = 0;
+    let fitting = names.iter().take_while(|name| {
+        bytes += name.len() + 1;
+        bytes <= MAX_TABLE_BYTES
+    });
+    fitting.cloned().collect()
+}
+
+/// Escapes a file name for the path of a URL.
+fn url_segment(name: &str) -> String {
+    let mut segment = String::new();
+    for byte in name.bytes() {
+        if byte.is_ascii_graphic() {
+            segment.push(byte.into());
+        } else {
+            let _ = write!(segment, "%{byte:02X}");
+        }
+    }
+    segment
+}
+
 fn secret_of(batch: &BatchRecord) -> &[u8] {
     let launch = batch.launch.as_ref();
     launch.map_or(&[], |launch| launch.secret_hash.as_slice())
@@ -358,6 +390,8 @@ mod tests {
             log_length: None,
             log_copies: Vec::new(),
             usage: None,
+            reads: Vec::new(),
+            writes: Vec::new(),
         }
     }
 

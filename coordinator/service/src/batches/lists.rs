@@ -2,31 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use libra_api::{Batch, BatchList, BatchState};
 use libra_proto::registry::{self, BatchRecord};
 use libra_proto::types::BatchId;
 use libra_results::history::BatchSearch;
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, Service, ServiceError, StatementFilter};
 
 /// Which batches to list.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct BatchFilter {
     pub user: Option<String>,
     pub pool: Option<String>,
     pub state: Option<BatchState>,
-}
-
-impl BatchFilter {
-    fn matches(&self, batch: &BatchRecord) -> bool {
-        let is = |wanted: &Option<String>, value: &str| {
-            wanted.as_ref().is_none_or(|wanted| wanted == value)
-        };
-        is(&self.user, &batch.user)
-            && is(&self.pool, &batch.pool)
-            && self.state.is_none_or(|it| it == batch.state().into())
-    }
+    pub name: Option<String>,
+    /// Only batches that this filter would select if they were statements.
+    pub as_statement: Option<StatementFilter>,
 }
 
 impl Service {
@@ -45,9 +38,18 @@ impl Service {
         self.catch_up(caller).await?;
         let before = after.unwrap_or(BatchId(u64::MAX));
         let wanted = limit.saturating_add(1);
+        let search = BatchSearch {
+            user: filter.user.clone(),
+            pool: filter.pool.clone(),
+            state: filter.state.map(|it| registry::BatchState::from(it).into()),
+            numbers: 0..before.0,
+            name: filter.name.clone(),
+            as_statement: filter.as_statement.clone(),
+            now_ms: self.now_ms(),
+        };
         let mut found: BTreeMap<u64, Arc<BatchRecord>> = self.view(|registry| {
             let recent = registry.batches_before(before);
-            let recent = recent.filter(|it| caller.sees(&it.user) && filter.matches(it));
+            let recent = recent.filter(|it| caller.sees(&it.user) && search.matches(it));
             recent
                 .take(wanted)
                 .map(|it| (it.batch, Arc::clone(it)))
@@ -60,9 +62,7 @@ impl Service {
         if !is_empty && ended {
             let search = BatchSearch {
                 user: owner.or_else(|| filter.user.clone()),
-                pool: filter.pool.clone(),
-                state: filter.state.map(|it| registry::BatchState::from(it).into()),
-                numbers: 0..before.0,
+                ..search
             };
             let past = self.inner.registry.history.find_batches(search, wanted);
             for batch in past.await.map_err(ServiceError::internal)? {
@@ -81,6 +81,53 @@ impl Service {
             next: last.filter(|_| has_more),
             batches: page,
         })
+    }
+
+    /// Returns the newest batches that belong on a page of statements, at most `limit`. Who asks for the statements that
+    /// have used a table needs the batches too. The list is empty for other filters, and after the first page.
+    ///
+    /// # Errors
+    /// When there is no leader, or the history cannot be read.
+    pub async fn batches_with_table(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+        is_first_page: bool,
+        limit: usize,
+    ) -> Result<BatchList, ServiceError> {
+        if filter.table.is_none() || !is_first_page {
+            return Ok(BatchList {
+                batches: Vec::new(),
+                next: None,
+            });
+        }
+        let filter = BatchFilter {
+            as_statement: Some(filter.clone()),
+            ..BatchFilter::default()
+        };
+        self.batches(caller, &filter, None, limit).await
+    }
+
+    /// Returns the ids of the batches that have not ended, or have ended within this time. The oldest comes first.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn recent_batches(
+        &self,
+        caller: &Caller,
+        ended_within: Duration,
+    ) -> Result<Vec<BatchId>, ServiceError> {
+        self.catch_up(caller).await?;
+        let within_ms = u64::try_from(ended_within.as_millis()).unwrap_or(u64::MAX);
+        let since_ms = self.now_ms().saturating_sub(within_ms);
+        let mut ids: Vec<BatchId> = self.view(|registry| {
+            let all = registry.batches_before(BatchId(u64::MAX));
+            let recent = all.filter(|it| !it.state().has_ended() || it.completed_at_ms >= since_ms);
+            let seen = recent.filter(|it| caller.sees(&it.user));
+            seen.map(|it| BatchId(it.batch)).collect()
+        });
+        ids.reverse();
+        Ok(ids)
     }
 
     /// Reads a batch from the history, because the registry no longer has it.

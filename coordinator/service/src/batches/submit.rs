@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use libra_api::{Allowed, Batch, FieldError, SubmitBatchRequest};
-use libra_config::Spark;
+use libra_config::{Launch, Spark};
 use libra_proto::registry::{
     BatchProgram, BatchRecord, RejectionCode, SubmitBatch, applied, command,
 };
@@ -49,12 +49,12 @@ impl Service {
         submission: BatchSubmission,
     ) -> Result<SubmittedBatch, ServiceError> {
         self.may_run_programs(caller).await?;
-        if self.config().batch_launch().is_none() {
+        let Some(launch) = self.config().batch_launch() else {
             let message = "no Spark cluster runs batches";
             return Err(ServiceError::new(ErrorCode::NoBatches, message));
-        }
+        };
         let request = submission.request;
-        validate(&request, &self.config().spark)?;
+        validate(&request, &self.config().spark, &launch)?;
         let pool = request.pool.clone();
         let pool = pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;
@@ -120,7 +120,11 @@ fn references(request: &SubmitBatchRequest) -> impl Iterator<Item = (&'static st
     std::iter::once(("file", request.file.as_str())).chain(listed)
 }
 
-fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceError> {
+fn validate(
+    request: &SubmitBatchRequest,
+    spark: &Spark,
+    launch: &Launch,
+) -> Result<(), ServiceError> {
     let mut errors = Vec::new();
     for (field, reference) in references(request) {
         if reference.trim().is_empty() {
@@ -138,6 +142,12 @@ fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceEr
                 reference,
                 "a name, path or URL that does not begin with `-`",
             ));
+        } else if reference
+            .split_once('#')
+            .is_some_and(|(_, name)| !is_plain_name(name))
+        {
+            let allowed = "a file name after `#`, without folders";
+            errors.push(FieldError::new(field, reference, allowed));
         } else if reference.contains(',') {
             // `spark-submit` takes a list of files as one comma-separated string.
             errors.push(FieldError::new(
@@ -147,7 +157,7 @@ fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceEr
             ));
         }
     }
-    errors.extend(check_batch_conf(&request.conf, spark));
+    errors.extend(check_batch_conf(&request.conf, spark, launch));
     let name = request.name.as_deref().unwrap_or_default();
     if name.len() > MAX_NAME_BYTES {
         let allowed = format!("at most {MAX_NAME_BYTES} bytes");
@@ -171,6 +181,10 @@ fn validate(request: &SubmitBatchRequest, spark: &Spark) -> Result<(), ServiceEr
     } else {
         Err(ServiceError::invalid_fields(errors))
     }
+}
+
+fn is_plain_name(name: &str) -> bool {
+    !name.contains(['/', '\0']) && ![".", ".."].contains(&name)
 }
 
 fn program_of(request: &SubmitBatchRequest) -> BatchProgram {

@@ -11,6 +11,7 @@ use libra_proto::types::{ErrorClass, JobId};
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::lost_state;
+use crate::registry::records::LIVY_LEVEL;
 
 /// Maximum number of streaming queries on each Spark server, unless the settings contain another limit.
 const DEFAULT_STREAMING_QUERIES: u64 = 20;
@@ -185,7 +186,10 @@ impl Step<'_> {
 
     /// The data about the client for the record of its new session; `None` if the session has no Spark Connect client.
     pub(super) fn client_of(&self, command: &CreateSession) -> Option<ClientSession> {
-        let client = command.client.as_deref()?.clone();
+        let mut client = command.client.as_deref()?.clone();
+        if self.registry.feature_level() < LIVY_LEVEL {
+            client.livy = None;
+        }
         // An unknown pool is ignored here, because the client's first statement will be refused.
         let pool = self.known_pool(&client.pool).map(|it| it.name.clone());
         Some(ClientSession {

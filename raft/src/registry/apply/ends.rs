@@ -93,6 +93,7 @@ impl Step<'_> {
             statement.ended_on_node = owner;
             statement.waits_again = false;
             statement.waits_for_turn = false;
+            statement.waits_for_earlier = false;
             statement.access = None;
         });
         self.registry
@@ -100,8 +101,20 @@ impl Step<'_> {
         self.statement_changed(job, &id);
         self.session_changed(&id);
         self.emit_end(epoch, job);
+        self.release_next(&id);
         if has_run_again {
             self.update_turns();
+        }
+    }
+
+    /// Lets the session's oldest active statement start, if it has waited for earlier ones.
+    fn release_next(&mut self, id: &str) {
+        let next = self.registry.first_active(id);
+        let waits = |job: &JobId| self.statement(*job).is_ok_and(|it| it.waits_for_earlier);
+        if let Some(job) = next.filter(waits) {
+            self.registry
+                .update_statement(job, |it| it.waits_for_earlier = false);
+            self.statement_changed(job, id);
         }
     }
 

@@ -7,9 +7,10 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
+use super::nodes_bench::raise;
 use super::pauses::pause;
-use crate::registry::WaitReason::{PoolLimit, PoolPaused, SessionStarting, Slot};
-use crate::registry::{WaitReason, Waiting};
+use crate::registry::WaitReason::{EarlierStatement, PoolLimit, PoolPaused, SessionStarting, Slot};
+use crate::registry::{LIVY_LEVEL, WaitReason, Waiting};
 
 fn waiting(bench: &Bench, job: u64) -> Option<(WaitReason, u64)> {
     let statement = bench.registry.statement(JobId(job))?;
@@ -52,6 +53,42 @@ fn a_statement_says_why_it_waits() {
     bench.done(pause("default", false));
     bench.done(ends(running, StatementState::Succeeded));
     assert_eq!(waiting(&bench, narrow), Some((Slot, 0)), "it may start now");
+}
+
+fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
+    let operation = format!("op-{}", bench.registry.applied_index());
+    let submit = Submit {
+        in_order: true,
+        ..submit_to("a", pool, &operation)
+    };
+    bench.submitted(Kind::Submit(submit)).statement.unwrap().job
+}
+
+#[test]
+fn statements_in_order_wait_for_earlier_ones_and_hold_up_nobody_else() {
+    let mut bench = Bench::with_open_session(4);
+    bench.open("b", "spark-b");
+    // Older nodes would start both.
+    for job in [(); 2].map(|()| submit_in_order(&mut bench, "default")) {
+        assert_eq!(bench.state(job), StatementState::Running);
+        bench.done(ends(job, StatementState::Succeeded));
+    }
+    bench.done(raise(LIVY_LEVEL));
+    let pools = ["default", "narrow", "default", "default"];
+    let [first, second, third, fourth] = pools.map(|pool| submit_in_order(&mut bench, pool));
+    let behind = |job, ahead| Some((EarlierStatement(JobId(job)), ahead));
+    assert_eq!(waiting(&bench, fourth), behind(first, 3));
+    assert!(bench.jobs(start(&[second, third, fourth])).is_empty());
+    let other = submit_as(&mut bench, "bob", "b", "default");
+    assert_eq!(bench.state(other), StatementState::Running);
+
+    bench.done(cancel(third));
+    assert_eq!(waiting(&bench, fourth), behind(first, 2));
+    bench.done(ends(first, StatementState::Failed));
+    assert_eq!(bench.jobs(start(&[fourth, second])), [second]);
+    assert_eq!(waiting(&bench, fourth), behind(second, 1));
+    bench.done(ends(second, StatementState::Succeeded));
+    assert_eq!(bench.jobs(start(&[fourth])), [fourth]);
 }
 
 #[test]

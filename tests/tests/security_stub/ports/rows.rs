@@ -183,9 +183,13 @@ fn livy(world: &World) -> Vec<Row> {
     let session = format!("livy:/sessions/{}", world.livy_session);
     let statement = format!("{session}/statements/{}", world.livy_statement);
     let (state, cancel) = (format!("{session}/state"), format!("{statement}/cancel"));
-    let statements = format!("{session}/statements");
+    let (statements, log) = (format!("{session}/statements"), format!("{session}/log"));
     over_http(vec![
         ("GET livy:/version", "", "", KNOWN),
+        ("GET livy:/batches", "", "", KNOWN),
+        ("GET livy:/sessions", "", "", KNOWN),
+        ("GET livy:/sessions/{session}/log", &*log, "", SEE),
+        ("GET livy:/sessions/{session}/statements", &*statements, "", CHANGE),
         ("POST livy:/batches", "", r#"{"file": "local:/job.py"}"#, RUN),
         ("GET livy:/batches/{batch}", "livy:/batches/99", "", "????0000?"),
         ("GET livy:/batches/{batch}/state", "livy:/batches/99/state", "", "????0000?"),

@@ -27,6 +27,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
         state: query.choice("state", &states),
         pool: query.parsed("pool", "the name of a pool"),
         user: query.parsed("user", "the name of a user"),
+        ..BatchFilter::default()
     };
     let after = query.parsed::<BatchId>("after", "a batch id, `batch-` and a number");
     query.finish()?;
@@ -55,7 +56,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
 }
 
 /// A table of batches.
-fn table(batches: &[Batch]) -> Markup {
+pub(super) fn table(batches: &[Batch]) -> Markup {
     html! {
         table {
             (head(&[

@@ -41,6 +41,7 @@ const DOWNLOAD_PAGE_ROWS: u64 = 10_000;
 const XLSX_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 const AS_STORED: RenderOptions = RenderOptions {
     bigint_as_string: false,
+    decimal_as_number: false,
 };
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {

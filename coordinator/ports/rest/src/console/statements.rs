@@ -126,8 +126,15 @@ async fn newest(visit: &Visit, search: &Search) -> Result<Markup, ServiceError> 
     let service = visit.api.service();
     let listing = service.statements(&visit.caller, &search.filter, search.after, PAGE_SIZE);
     let page = listing.await?;
+    let is_first = search.after.is_none();
+    let batches = service.batches_with_table(&visit.caller, &search.filter, is_first, PAGE_SIZE);
+    let batches = batches.await?.batches;
     Ok(html! {
         (statements(&page.statements))
+        @if !batches.is_empty() {
+            h2 { "Batches" }
+            (super::batches::table(&batches))
+        }
         nav.pages aria-label="More" {
             @if search.after.is_some() { a href=(with_parameters(visit.head.uri(), &[("after", "")])) { "Newest" } }
             @if let Some(next) = page.next {

@@ -9,7 +9,9 @@ use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use libra_api::{Batch, BatchList, BatchState, StoredFile, SubmitBatchRequest};
-use libra_service::{BatchFilter, BatchSubmission, LogStream, ServiceError, body_hash};
+use libra_service::{
+    BatchFilter, BatchSubmission, LogStream, ServiceError, StatementFilter, body_hash,
+};
 use tokio::time::{Instant, timeout};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -89,6 +91,7 @@ pub(crate) async fn submit(
         ("state" = Option<String>, Query, description = "Only batches in this state"),
         ("pool" = Option<String>, Query, description = "Only batches of this pool"),
         ("user" = Option<String>, Query, description = "Only batches of this user"),
+        ("table" = Option<String>, Query, description = "Only batches that have read or changed this table or view"),
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query,
@@ -98,12 +101,18 @@ pub(crate) async fn submit(
     ),
     responses((status = 200, description = "The batches", body = BatchList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["state", "pool", "user", "limit", "after"]);
+    let mut query = head.read_query(&["state", "pool", "user", "table", "limit", "after"]);
     let states = BatchState::ALL.map(|state| (state.label(), state));
+    let table = query.parsed("table", "the name of a table");
     let filter = BatchFilter {
         state: query.choice("state", &states),
         pool: query.parsed("pool", "the name of a pool"),
         user: query.parsed("user", "the name of a user"),
+        name: None,
+        as_statement: table.map(|table| StatementFilter {
+            table: Some(table),
+            ..StatementFilter::default()
+        }),
     };
     let after = query.parsed("after", "a batch id, `batch-` and a number");
     let limit = query.number("limit", &(1..=MAX_PAGE_SIZE), 100);

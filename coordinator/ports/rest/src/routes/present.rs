@@ -32,6 +32,7 @@ pub(crate) fn render_options(query: &mut Query) -> RenderOptions {
     let choice = query.choice("bigint", &[("number", false), ("string", true)]);
     RenderOptions {
         bigint_as_string: choice.unwrap_or_default(),
+        ..RenderOptions::default()
     }
 }
 

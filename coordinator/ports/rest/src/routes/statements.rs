@@ -221,9 +221,13 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
         let response = (content_type, Body::from_stream(lines)).into_response();
         return Ok(mark_if_stale(api, stale, response));
     }
+    let service = api.service();
+    let batches = service.batches_with_table(&caller, &filter, after.is_none(), count);
+    let batches = batches.await?.batches;
     let statements = page.statements.iter();
     let statements = statements.map(|it| present::statement(&caller, it));
     let view = StatementList {
+        batches,
         statements: statements.collect::<Result<_, _>>()?,
         next: page.next.map(|job| job.to_string()),
     };

@@ -40,6 +40,8 @@ public final class BatchDriver {
   private static final String PARENT = "SPARK_LIBRA_PARENT";
   /** The file name of this plug-in in the program's working directory. */
   private static final String PLUGIN = "libra-spark-pools.jar";
+  /** The environment variable with options for the JVM of {@code spark-submit}. */
+  private static final String JAVA_OPTIONS = "SPARK_SUBMIT_OPTS";
   /** Without an answer for this long, a driver that may not run the batch yet ends. Libra then launches another one. */
   private static final long ADMISSION_WITHIN_MS = TimeUnit.MINUTES.toMillis(10);
   /** How long the end of a program waits for a coordinator. */
@@ -118,7 +120,8 @@ public final class BatchDriver {
         start(submit);
       }
       end = endOf(program == null ? STOPPED : program.await());
-    } catch (IOException error) {
+    } catch (IOException | IllegalArgumentException error) {
+      // The second one means a path, a URL or a variable that this machine cannot have.
       LOG.error("the program did not start", error);
       end = report("ended");
       end.put("exitCode", 1);
@@ -164,26 +167,45 @@ public final class BatchDriver {
 
   /** Starts the program, unless it must stop before that. */
   private void start(JsonNode submit) throws IOException, InterruptedException {
-    Path work = Files.createDirectories(BatchProgram.workFolder(folder));
+    Path work = BatchProgram.newWorkFolder(folder);
     Path plugin = work.resolve(PLUGIN);
-    Files.deleteIfExists(plugin);
     Files.createSymbolicLink(plugin, Path.of(plugin()));
     for (JsonNode file : submit.path("files")) {
       download(file, work.resolve(file.path("name").asText()));
     }
     Path conf = BatchProgram.conf(folder, submit.path("conf"));
-    List<String> command = new ArrayList<>(List.of(sparkHome() + "/bin/spark-submit"));
-    command.addAll(List.of("--load-spark-defaults", "--properties-file", conf.toString()));
-    submit.path("command").forEach(argument -> command.add(argument.asText()));
+    for (JsonNode note : submit.path("notes")) {
+      BatchProgram.note(folder, note.asText());
+    }
     Map<String, String> environment = new TreeMap<>();
     submit.path("environment").properties().forEach(it -> environment.put(it.getKey(), it.getValue().asText()));
     environment.put("SPARK_HOME", sparkHome());
+    List<String> arguments = new ArrayList<>();
+    submit.path("command").forEach(argument -> arguments.add(argument.asText()));
+    BatchFiles files = new BatchFiles(work, arguments);
+    List<String> missing = isStopped ? List.of() : files.placeLocalFiles();
+    if (!missing.isEmpty()) {
+      List<String> fetch = sparkSubmit(conf, List.of("--master", "local", "--class", BatchFiles.class.getName(), PLUGIN));
+      fetch.addAll(missing);
+      BatchProgram.prepare(folder, fetch, environment, () -> isStopped);
+    }
+    List<String> command = sparkSubmit(conf, files.arguments());
+    environment.put(BatchAgent.USER, submit.path("conf").path(BatchExtensions.USER).asText());
+    String options = environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
+    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.write(folder.resolve("agent.jar")));
     synchronized (isDone) {
       // A batch that was cancelled while its files came must not start any more.
       if (!isStopped) {
         program = BatchProgram.start(folder, command, environment);
       }
     }
+  }
+
+  private static List<String> sparkSubmit(Path conf, List<String> arguments) {
+    List<String> command = new ArrayList<>(List.of(sparkHome() + "/bin/spark-submit"));
+    command.addAll(List.of("--load-spark-defaults", "--properties-file", conf.toString()));
+    command.addAll(arguments);
+    return command;
   }
 
   /** Returns without the file if the batch must stop. */

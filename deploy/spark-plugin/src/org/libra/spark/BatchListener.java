@@ -7,7 +7,9 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.util.LinkedHashSet;
 import java.util.Map;
+import java.util.Set;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
@@ -21,7 +23,8 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Tells the {@link BatchDriver} about the Spark application of its program: id, web page, and what its tasks consume.
+ * Tells the {@link BatchDriver} about the Spark application of its program: id, web page, what its tasks consume, and the
+ * tables that it uses. A program can start one SparkContext after another, so all listeners share what they know.
  */
 final class BatchListener extends SparkListener {
   /** The environment variable with the folder of the batch. */
@@ -31,11 +34,16 @@ final class BatchListener extends SparkListener {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final String FILE = "application";
   private static final long INTERVAL_MS = 1_000;
+  /** Each report of the driver has the names of the tables, so their number is limited. */
+  private static final int MAX_TABLES = 1_000;
+
+  private static final Usage USAGE = new Usage();
+  private static final Set<String> READS = new LinkedHashSet<>();
+  private static final Set<String> WRITES = new LinkedHashSet<>();
+  private static String applicationId = "";
+  private static long writtenAt;
 
   private final int coresPerTask;
-  private final Usage usage = new Usage();
-  private String applicationId = "";
-  private long writtenAt;
   private boolean isUiKnown;
 
   BatchListener(SparkConf conf) {
@@ -51,10 +59,21 @@ final class BatchListener extends SparkListener {
     }
   }
 
+  /** Notes the tables of a plan that runs. */
+  static synchronized void noteTables(Set<String> reads, Set<String> writes) {
+    boolean hasNewReads = READS.size() < MAX_TABLES && READS.addAll(reads);
+    boolean hasNewWrites = WRITES.size() < MAX_TABLES && WRITES.addAll(writes);
+    if (hasNewReads || hasNewWrites) {
+      write();
+    }
+  }
+
   @Override
   public void onApplicationStart(SparkListenerApplicationStart event) {
-    applicationId = event.appId().getOrElse(() -> "");
-    write();
+    synchronized (BatchListener.class) {
+      applicationId = event.appId().getOrElse(() -> "");
+      write();
+    }
   }
 
   /** The address of the web page is known now. */
@@ -68,9 +87,11 @@ final class BatchListener extends SparkListener {
 
   @Override
   public void onTaskEnd(SparkListenerTaskEnd event) {
-    usage.add(Usage.of(event, coresPerTask));
-    if (BatchProgram.Clock.now() - writtenAt > INTERVAL_MS) {
-      write();
+    synchronized (BatchListener.class) {
+      USAGE.add(Usage.of(event, coresPerTask));
+      if (BatchProgram.Clock.now() - writtenAt > INTERVAL_MS) {
+        write();
+      }
     }
   }
 
@@ -79,7 +100,7 @@ final class BatchListener extends SparkListener {
     write();
   }
 
-  private void write() {
+  private static synchronized void write() {
     String folder = System.getenv(FOLDER);
     if (folder == null) {
       return;
@@ -87,8 +108,10 @@ final class BatchListener extends SparkListener {
     ObjectNode application = JSON.createObjectNode().put("applicationId", applicationId);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     context.flatMap(SparkContext::uiWebUrl).foreach(url -> application.put("uiUrl", url));
+    READS.forEach(application.putArray("reads")::add);
+    WRITES.forEach(application.putArray("writes")::add);
     ObjectNode consumed = application.putObject("usage");
-    usage.write(consumed);
+    USAGE.write(consumed);
     consumed.put("coreSeconds", consumed.remove("coreMs").asLong() / 1000.0);
     Path file = Path.of(folder, FILE);
     Path next = Path.of(folder, FILE + ".new");

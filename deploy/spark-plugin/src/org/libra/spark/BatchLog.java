@@ -19,6 +19,9 @@ import org.slf4j.LoggerFactory;
  * <p>Each copy is made from the file on this machine. So a node that comes later gets the whole log too.
  */
 final class BatchLog {
+  /** Begins the lines that Libra itself writes into a log. */
+  static final String NOTE = "[Libra] ";
+
   private static final Logger LOG = LoggerFactory.getLogger(BatchLog.class);
   private static final int MAX_CHUNK = 1 << 20;
   private static final int CONFLICT = 409;

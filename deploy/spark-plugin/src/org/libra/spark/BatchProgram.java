@@ -1,6 +1,8 @@
 package org.libra.spark;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.file.StandardOpenOption.APPEND;
+import static java.nio.file.StandardOpenOption.CREATE;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.File;
@@ -17,6 +19,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -37,6 +40,11 @@ final class BatchProgram {
       echo $? >../exit
       """;
 
+  /** All that a batch has in its folder. The mark is deleted last. */
+  private static final List<String> FILES =
+      List.of(
+          "program", BatchFiles.STORE, "files.log", "agent.jar", "conf", "log", "pid", "exit", "application", "driver.log",
+          "driver.out", "started");
   /** Variables that belong to the driver. */
   private static final List<String> HIDDEN = List.of(Coordinators.SECRET, Coordinators.CERTIFICATES);
   private static final long POLL_MS = 50;
@@ -62,6 +70,12 @@ final class BatchProgram {
   /** The program's working directory. */
   static Path workFolder(Path folder) {
     return folder.resolve("program");
+  }
+
+  /** Creates an empty working directory. A driver that was killed before the program's start may have left files. */
+  static Path newWorkFolder(Path folder) throws IOException {
+    delete(workFolder(folder));
+    return Files.createDirectories(workFolder(folder));
   }
 
   /** Standard output and standard error of the program. */
@@ -98,13 +112,47 @@ final class BatchProgram {
     ProcessBuilder builder = new ProcessBuilder("sh", "-c", SCRIPT, "libra-batch");
     builder.command().addAll(command);
     builder.directory(folder.toFile());
-    builder.redirectInput(new File("/dev/null"));
     builder.redirectOutput(Redirect.DISCARD).redirectError(Redirect.DISCARD);
+    isolate(builder, folder, environment);
+    Files.createFile(mark(folder));
+    return new BatchProgram(folder, builder.start());
+  }
+
+  /**
+   * Runs a command in the working folder before the program, until it ends or the batch must stop. The log gets the
+   * command's output only if it fails.
+   */
+  static void prepare(Path folder, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
+      throws IOException, InterruptedException {
+    Path output = folder.resolve("files.log");
+    ProcessBuilder builder = new ProcessBuilder(command).directory(workFolder(folder).toFile());
+    builder.redirectErrorStream(true).redirectOutput(output.toFile());
+    isolate(builder, folder, environment);
+    Process process = builder.start();
+    while (!process.waitFor(POLL_MS, TimeUnit.MILLISECONDS)) {
+      if (isStopped.getAsBoolean()) {
+        Stream.concat(process.descendants(), Stream.of(process.toHandle())).toList().forEach(ProcessHandle::destroyForcibly);
+        return;
+      }
+    }
+    if (process.exitValue() != 0) {
+      try (OutputStream log = Files.newOutputStream(log(folder), CREATE, APPEND)) {
+        Files.copy(output, log);
+      }
+    }
+  }
+
+  /** Writes a line of Libra into the log. */
+  static void note(Path folder, String line) throws IOException {
+    Files.writeString(log(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
+  }
+
+  /** Gives a process the program's environment, without the driver's secret and input. */
+  private static void isolate(ProcessBuilder builder, Path folder, Map<String, String> environment) {
+    builder.redirectInput(new File("/dev/null"));
     builder.environment().keySet().removeAll(HIDDEN);
     builder.environment().putAll(environment);
     builder.environment().put(BatchListener.FOLDER, folder.toString());
-    Files.createFile(mark(folder));
-    return new BatchProgram(folder, builder.start());
   }
 
   /**
@@ -199,15 +247,17 @@ final class BatchProgram {
 
   /** Deletes the files of a program that has ended, and the folder if it is empty then. */
   static void clean(Path folder) {
-    for (String name : List.of("program", "conf", "log", "pid", "exit", "application", "driver.log", "driver.out", "started")) {
-      try (Stream<Path> all = Files.walk(folder.resolve(name))) {
-        all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
-      } catch (IOException | UncheckedIOException noSuchFile) {
-        LOG.debug("nothing to delete", noSuchFile);
-      }
-    }
+    FILES.forEach(name -> delete(folder.resolve(name)));
     // This fails in a folder of Spark's worker, which has files of its own.
     folder.toFile().delete();
+  }
+
+  private static void delete(Path fileOrFolder) {
+    try (Stream<Path> all = Files.walk(fileOrFolder)) {
+      all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
+    } catch (IOException | UncheckedIOException noSuchFile) {
+      LOG.debug("nothing to delete", noSuchFile);
+    }
   }
 
   /** The time for measuring intervals, and pauses. */

@@ -47,6 +47,6 @@ final class FailureLines {
   }
 
   private static boolean isLog(String line) {
-    return line.startsWith(ExecutorOutput.PREFIX) || LOG_LINE.matcher(line).matches();
+    return line.startsWith(ExecutorOutput.PREFIX) || line.startsWith(BatchLog.NOTE) || LOG_LINE.matcher(line).matches();
   }
 }

@@ -1,0 +1,282 @@
+//! What happens to the Spark settings of batches and of Livy sessions. They often come from another cluster.
+//!
+//! **Rule:** what Libra decides itself, and what belongs to another cluster manager, is ignored. What gives a program no
+//! more than it has anyway is allowed. Only what would get around a limit or a right is refused.
+
+use super::launch::{Launch, Manager, is_own_key, matches};
+
+/// What Libra does with a setting of a batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BatchKey<'a> {
+    /// Spark gets the setting, if it is within `spark.launch.limits`.
+    Allowed,
+    /// The value becomes this environment variable of the program.
+    Variable(&'a str),
+    /// The value has files, which are added to this setting of Spark.
+    AddsTo(&'static str),
+    /// The setting has no effect. The text is the reason.
+    Ignored(&'static str),
+    /// The batch is refused. The text says what is allowed.
+    Refused(String),
+}
+
+const LIBRA_DECIDES: &str = "Libra decides this";
+const OTHER_MANAGER: &str = "it is for another cluster manager";
+
+/// Settings that say where a program runs, as whom, and with which installation of Spark.
+const DECIDED_BY_LIBRA: [&str; 27] = [
+    "spark.master",
+    "spark.remote",
+    "spark.submit.deployMode",
+    "spark.app.id",
+    "spark.driver.host",
+    "spark.driver.bindAddress",
+    "spark.driver.supervise",
+    "spark.standalone.submit.*",
+    "spark.libra.user",
+    "spark.yarn.queue",
+    "spark.yarn.jar",
+    "spark.yarn.jars",
+    "spark.yarn.archive",
+    "spark.yarn.appMasterEnv.JAVA_HOME",
+    "spark.yarn.appMasterEnv.SPARK_HOME",
+    "spark.kubernetes.driverEnv.JAVA_HOME",
+    "spark.kubernetes.driverEnv.SPARK_HOME",
+    "spark.kubernetes.namespace",
+    "spark.kubernetes.context",
+    "spark.kubernetes.authenticate.*",
+    "spark.kubernetes.driver.master",
+    "spark.kubernetes.driver.pod.name",
+    "spark.kubernetes.submitInDriver",
+    "spark.kubernetes.container.image",
+    "spark.kubernetes.driver.container.image",
+    "spark.kubernetes.executor.container.image",
+    "spark.kubernetes.*.podTemplate*",
+];
+
+/// Spark's own commit protocols. The plug-in's protocols replace them, so that programs can write a table at once.
+const DEFAULT_PROTOCOLS: [(&str, &str); 2] = [
+    (
+        "spark.sql.sources.commitProtocolClass",
+        "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol",
+    ),
+    (
+        "spark.sql.streaming.commitProtocolClass",
+        "org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol",
+    ),
+];
+
+/// The prefixes of the settings of cluster managers. Libra does not run on Mesos.
+const MANAGERS: [(&str, Option<Manager>); 3] = [
+    ("spark.yarn.", Some(Manager::Yarn)),
+    ("spark.kubernetes.", Some(Manager::Kubernetes)),
+    ("spark.mesos.", None),
+];
+
+/// In cluster mode, these prefixes set environment variables of the program.
+const VARIABLES: [&str; 2] = ["spark.yarn.appMasterEnv.", "spark.kubernetes.driverEnv."];
+
+/// YARN's lists of files, each with the list that all cluster managers know.
+const YARN_LISTS: [(&str, &str); 4] = [
+    ("spark.yarn.dist.files", "spark.files"),
+    ("spark.yarn.dist.archives", "spark.archives"),
+    ("spark.yarn.dist.jars", "spark.jars"),
+    ("spark.yarn.dist.pyFiles", "spark.submit.pyFiles"),
+];
+
+/// The default of `spark.launch.refuse`. With these keys a session could run code, which a batch does anyway.
+const ONLY_FOR_SESSIONS: [&str; 3] = ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"];
+
+/// Settings that give a program more memory or cores, each with a part of the names of the limits that it gets around.
+const AROUND_LIMITS: [(&str, &str); 8] = [
+    ("spark.kubernetes.memoryOverheadFactor", ".memory"),
+    ("spark.kubernetes.driver.*.cores", "driver.cores"),
+    ("spark.kubernetes.executor.*.cores", "executor.cores"),
+    ("spark.kubernetes.executor.*.cores", "cores.max"),
+    ("spark.yarn.am.memory*", "driver.memory"),
+    ("spark.yarn.am.cores", "driver.cores"),
+    ("spark.yarn.driver.memoryOverhead", "driver.memory"),
+    ("spark.yarn.executor.memoryOverhead", "executor.memory"),
+];
+
+impl Launch {
+    /// Decides what happens to a setting of a batch.
+    pub fn batch_key<'a>(&self, key: &'a str, value: &str) -> BatchKey<'a> {
+        // The operator may have chosen a port because of a firewall.
+        let is_fixed_port = key.ends_with(".port") && self.conf.contains_key(key);
+        if is_fixed_port || DECIDED_BY_LIBRA.iter().any(|it| matches(it, key)) {
+            return BatchKey::Ignored(LIBRA_DECIDES);
+        }
+        if DEFAULT_PROTOCOLS.contains(&(key, value.trim())) {
+            return BatchKey::Ignored(
+                "Libra's protocol lets several programs write a table safely",
+            );
+        }
+        let variable = VARIABLES.iter().find_map(|it| key.strip_prefix(it));
+        let list = YARN_LISTS.iter().find(|(name, _)| *name == key);
+        let meaning = match (variable, list) {
+            (Some(name), _) => BatchKey::Variable(name),
+            (None, Some((_, list))) => BatchKey::AddsTo(list),
+            _ if self.is_for_other_manager(key) => return BatchKey::Ignored(OTHER_MANAGER),
+            _ => BatchKey::Allowed,
+        };
+        let refusal = self.refusal_for_batch(key, value);
+        refusal.map_or(meaning, BatchKey::Refused)
+    }
+
+    /// Why a Livy session with an application of its own ignores this key; `None` if the key counts, or is refused.
+    pub fn ignored_in_livy_session(&self, key: &str) -> Option<&'static str> {
+        let is_refused_by_default =
+            |it: &String| ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key);
+        if is_own_key(key) || ["spark.remote", "spark.pyspark.driver.python"].contains(&key) {
+            Some("Libra decides them")
+        } else if self.is_for_other_manager(key) {
+            Some("they are for another cluster manager")
+        } else if self.refuse.iter().any(is_refused_by_default) {
+            Some("only an operator sets them for sessions")
+        } else {
+            None
+        }
+    }
+
+    fn is_for_other_manager(&self, key: &str) -> bool {
+        let mut managers = MANAGERS.iter();
+        managers.any(|(prefix, manager)| key.starts_with(prefix) && *manager != self.manager())
+    }
+
+    /// If the setting would get around a limit or a right, describes what is allowed instead.
+    fn refusal_for_batch(&self, key: &str, value: &str) -> Option<String> {
+        let mut refused = self.refuse.iter();
+        let refused =
+            refused.find(|it| !ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key));
+        if let Some(pattern) = refused {
+            return Some(format!(
+                "no value, because spark.launch.refuse has `{pattern}`"
+            ));
+        }
+        if matches("spark.kubernetes.*.volumes.hostPath.*", key) {
+            let allowed = "no value, because the program could read all files of the machine; an operator can \
+                           set it in spark.launch.config";
+            return Some(allowed.to_owned());
+        }
+        let limit = |part: &str| self.limits.keys().find(|limit| limit.contains(part));
+        if key.ends_with("JavaOptions") {
+            let process = if key.starts_with("spark.executor.") {
+                "executor"
+            } else {
+                "driver"
+            };
+            let sets_heap = ["-Xmx", "MaxHeapSize"].iter().any(|it| value.contains(it));
+            let limit = limit(&format!("{process}.memory")).filter(|_| sets_heap)?;
+            return Some(format!(
+                "options without the size of the heap, because {limit} is limited"
+            ));
+        }
+        let mut around = AROUND_LIMITS.iter().filter(|(it, _)| matches(it, key));
+        let limit = around.find_map(|(_, part)| limit(part))?;
+        (!self.limits.contains_key(key)).then(|| format!("no value, because {limit} is limited"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const K8S: &str = "k8s://https://api:6443";
+
+    fn launch(master: &str) -> Launch {
+        let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+        let refuse = ONLY_FOR_SESSIONS.into_iter().chain(["spark.secret.*"]);
+        Launch {
+            master: Some(master.to_owned()),
+            conf: [pair("spark.driver.port", "7078")].into(),
+            limits: [
+                pair("spark.executor.memory", "8g"),
+                pair("spark.cores.max", "8"),
+            ]
+            .into(),
+            refuse: refuse.map(str::to_owned).collect(),
+            ..Launch::default()
+        }
+    }
+
+    #[test]
+    fn a_batch_is_only_refused_for_a_limit_or_a_right() {
+        for (master, setting, expected) in [
+            ("local", "master=yarn", "Ignored"),
+            ("local", "submit.deployMode=cluster", "Ignored"),
+            ("local", "libra.user=root", "Ignored"),
+            ("local", "driver.port=1", "Ignored"),
+            ("local", "ui.port=4050", "Allowed"),
+            ("local", "submit.pyFiles=a.zip", "Allowed"),
+            ("local", "plugins=org.example.Metrics", "Allowed"),
+            ("local", "jars.packages=a:b:1", "Allowed"),
+            ("local", "driver.extraClassPath=a.jar", "Allowed"),
+            ("local", "executor.extraJavaOptions=-XX:+UseG1GC", "Allowed"),
+            (
+                "local",
+                "executor.defaultJavaOptions=-XX:MaxHeapSize=99g",
+                "Refused",
+            ),
+            ("local", "secret.x=1", "Refused"),
+            (
+                "local",
+                "sql.sources.commitProtocolClass=org.example.Own",
+                "Allowed",
+            ),
+            ("local", "yarn.maxAppAttempts=1", "Ignored"),
+            ("local", "yarn.executor.memoryOverhead=99g", "Ignored"),
+            ("local", "mesos.coarse=true", "Ignored"),
+            (
+                "local",
+                "kubernetes.driver.volumes.hostPath.a.mount.path=/",
+                "Ignored",
+            ),
+            ("local", "yarn.appMasterEnv.TZ=UTC", "Variable"),
+            ("local", "yarn.appMasterEnv.JAVA_HOME=/old", "Ignored"),
+            ("local", "yarn.dist.files=a", "AddsTo"),
+            ("yarn", "yarn.maxAppAttempts=1", "Allowed"),
+            ("yarn", "yarn.queue=other", "Ignored"),
+            ("yarn", "yarn.executor.memoryOverhead=99g", "Refused"),
+            (K8S, "kubernetes.driver.label.team=a", "Allowed"),
+            (K8S, "kubernetes.namespace=kube-system", "Ignored"),
+            (
+                K8S,
+                "kubernetes.authenticate.driver.serviceAccountName=admin",
+                "Ignored",
+            ),
+            (K8S, "kubernetes.executor.podTemplateFile=/a", "Ignored"),
+            (
+                K8S,
+                "kubernetes.driver.volumes.hostPath.a.mount.path=/",
+                "Refused",
+            ),
+            (K8S, "kubernetes.executor.request.cores=99", "Refused"),
+            (K8S, "kubernetes.memoryOverheadFactor=9", "Refused"),
+        ] {
+            let (key, value) = setting.split_once('=').unwrap();
+            let key = format!("spark.{key}");
+            let decided = format!("{:?}", launch(master).batch_key(&key, value));
+            assert!(
+                decided.starts_with(expected),
+                "{master} {setting}: {decided}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_livy_session_starts_with_the_settings_of_its_former_cluster() {
+        for (key, is_ignored) in [
+            ("spark.master", true),
+            ("spark.submit.deployMode", true),
+            ("spark.yarn.maxAppAttempts", true),
+            ("spark.executor.extraJavaOptions", true),
+            ("spark.executor.memory", false),
+            ("spark.files", false),
+            ("spark.secret.x", false),
+        ] {
+            let reason = launch("local").ignored_in_livy_session(key);
+            assert_eq!(reason.is_some(), is_ignored, "{key}");
+        }
+    }
+}
