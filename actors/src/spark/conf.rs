@@ -42,7 +42,13 @@ impl SparkSession {
             return Ok(());
         }
         match self.config(set(conf)).await {
-            Ok(_) => return Ok(()),
+            Ok(response) => {
+                // For example, the plug-in says which settings it has ignored.
+                for warning in response.warnings {
+                    tracing::info!(warning, "Spark has a note on a setting of a session");
+                }
+                return Ok(());
+            }
             Err(error) if error.kind == SparkErrorKind::Statement => {}
             Err(error) => return Err(error),
         }

@@ -54,6 +54,7 @@ impl SharedSpark {
 pub struct SparkBuilder {
     master: String,
     confs: Vec<(String, String)>,
+    class_path: Vec<PathBuf>,
     runs_python: bool,
     has_plugin: bool,
 }
@@ -77,6 +78,13 @@ impl SparkBuilder {
     #[must_use]
     pub fn conf(mut self, key: &str, value: &str) -> Self {
         self.confs.push((key.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Adds a jar, or a folder of classes, to the class path of the driver.
+    #[must_use]
+    pub fn class_path(mut self, entry: &Path) -> Self {
+        self.class_path.push(entry.to_owned());
         self
     }
 
@@ -117,10 +125,13 @@ impl SparkBuilder {
     pub async fn start_in(mut self, home: PathBuf) -> Result<SparkServer> {
         let dir = tempfile::tempdir()?;
         if self.has_plugin {
-            let jar = build_plugin(dir.path())?.display().to_string();
             self = self
-                .conf("spark.driver.extraClassPath", &jar)
+                .class_path(&build_plugin(dir.path())?)
                 .conf(INTERCEPTORS, "org.libra.spark.PoolInterceptor");
+        }
+        if !self.class_path.is_empty() {
+            let entries = std::env::join_paths(&self.class_path)?;
+            self = self.conf("spark.driver.extraClassPath", &entries.to_string_lossy());
         }
         let mut server = SparkServer {
             process: None,
@@ -169,6 +180,7 @@ impl SparkServer {
         SparkBuilder {
             master: "local[2]".to_owned(),
             confs: Vec::new(),
+            class_path: Vec::new(),
             runs_python: false,
             has_plugin: false,
         }

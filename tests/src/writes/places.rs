@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 
 use crate::harness::{
-    Cluster, ClusterBuilder, Metastore, ProcessOptions, Profile, SparkServer, State, Submit,
+    Cluster, ClusterBuilder, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer, State, Submit,
 };
 
 /// An endpoint for coordinators that launch applications.
@@ -44,7 +44,8 @@ pub struct Place {
 pub struct Places {
     // Dropped first: coordinators must end before Spark.
     pub all: Vec<Place>,
-    _servers: Vec<SparkServer>,
+    /// In the order of `all`.
+    pub servers: Vec<SparkServer>,
     pub metastore: Metastore,
 }
 
@@ -54,8 +55,20 @@ impl Places {
     /// # Errors
     /// If one of them is not ready in time.
     pub async fn start(setup: Setup) -> Result<Self> {
+        Self::start_with(setup, |spark| spark).await
+    }
+
+    /// Like [`Self::start`]. `configure` changes the options of each Spark server.
+    ///
+    /// # Errors
+    /// If a process is not ready in time.
+    pub async fn start_with(
+        setup: Setup,
+        configure: impl Fn(SparkBuilder) -> SparkBuilder,
+    ) -> Result<Self> {
         let metastore = Metastore::start().await?;
-        let servers = (0..setup.spark_servers).map(|_| start_server(&metastore, setup.has_plugin));
+        let servers =
+            (0..setup.spark_servers).map(|_| configure(server(&metastore, setup.has_plugin)).start());
         let servers = try_join_all(servers).await?;
         let mut all = Vec::new();
         for server in &servers {
@@ -70,13 +83,13 @@ impl Places {
         }
         Ok(Self {
             all,
-            _servers: servers,
+            servers,
             metastore,
         })
     }
 }
 
-async fn start_server(metastore: &Metastore, has_plugin: bool) -> Result<SparkServer> {
+fn server(metastore: &Metastore, has_plugin: bool) -> SparkBuilder {
     let spark = SparkServer::builder()
         .cores(4)
         .conf("spark.driver.memory", "2g");
@@ -84,7 +97,7 @@ async fn start_server(metastore: &Metastore, has_plugin: bool) -> Result<SparkSe
     if !has_plugin {
         spark = spark.without_plugin();
     }
-    spark.start().await
+    spark
 }
 
 async fn start_cluster(builder: ClusterBuilder, nodes: u64) -> Result<Cluster> {

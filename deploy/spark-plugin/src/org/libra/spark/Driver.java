@@ -45,7 +45,8 @@ final class Driver {
     return started == null ? System.nanoTime() : Long.parseLong(started);
   }
 
-  private static String property(String key) {
+  /** A local property of this thread; null if it has none of that name. */
+  static String property(String key) {
     Option<SparkContext> active = SparkContext$.MODULE$.getActive();
     return active.isDefined() ? active.get().getLocalProperty(key) : null;
   }

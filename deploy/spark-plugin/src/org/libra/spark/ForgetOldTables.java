@@ -3,6 +3,7 @@ package org.libra.spark;
 import java.util.List;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
@@ -17,7 +18,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Lets a session see the present columns and files of a table that it has used before.
  *
  * <p>Each session keeps the tables that it has read, with their columns. Before a statement is analysed, this rule makes
- * the session forget those of its tables that somebody has changed since.
+ * the session forget those of its tables that somebody may have changed since.
  */
 final class ForgetOldTables extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -28,18 +29,18 @@ final class ForgetOldTables extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (Safeguards.keepsFileLists()) {
-      plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
-    }
+    plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
     return plan;
   }
 
   private LogicalPlan look(LogicalPlan node) {
-    if (node instanceof UnresolvedRelation) {
-      forgetIfOld((UnresolvedRelation) node);
-    } else if (node instanceof InsertIntoStatement
-        && ((InsertIntoStatement) node).table() instanceof UnresolvedRelation) {
-      forgetIfOld((UnresolvedRelation) ((InsertIntoStatement) node).table());
+    if (node instanceof UnresolvedRelation relation) {
+      forgetIfOld(relation);
+    } else if (node instanceof InsertIntoStatement insert) {
+      look(insert.table());
+    } else if (node instanceof PlanWithUnresolvedIdentifier) {
+      // The table of an IDENTIFIER clause is not known yet.
+      session.sessionState().catalog().invalidateAllCachedTables();
     }
     return node;
   }

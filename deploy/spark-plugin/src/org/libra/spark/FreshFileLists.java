@@ -2,38 +2,36 @@ package org.libra.spark;
 
 import com.google.common.collect.MapMaker;
 import java.util.Map;
-import java.util.SortedSet;
+import java.util.Set;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.TableVersions.Version;
 import scala.Option;
 
 /**
  * Lets each statement see the files that exist when it begins.
  *
  * <p>Spark lists the files of a table once and keeps the list in the plan. A session, and each of its temporary views,
- * would so not see what others write. This rule runs after each analysis and before each execution. It refreshes lists
- * that are out of date.
+ * would so not see what others write. After each analysis, this rule notes the lists that are new. Before each
+ * execution, it refreshes all lists that are not known to be right.
  *
- * <p>The list of a table is out of date if the table has another {@linkplain TableVersions version} since. Where
- * versions do not tell, for example for files that are read by their path, each list that another operation has made is
- * refreshed.
+ * <p>A list is known to be right if the table still has the same {@linkplain TableVersions version}. Without a version,
+ * for example for files that are read by their path, it is right only for the operation that made it.
  */
 final class FreshFileLists extends Rule<LogicalPlan> {
-  /** The version that a list was made of. Keys are compared by identity and do not keep a list in memory. */
-  private static final Map<FileIndex, SortedSet<String>> VERSIONS = new MapMaker().weakKeys().makeMap();
-  /**
-   * The version of the table when a list was made. The columns that a session knows are as old as that: refreshing the
-   * list does not change them.
-   */
-  private static final Map<FileIndex, SortedSet<String>> MADE_OF = new MapMaker().weakKeys().makeMap();
-  /** The operation that used a list last, for lists without a version. */
-  private static final Map<FileIndex, String> LAST_USED_BY = new MapMaker().weakKeys().makeMap();
+  /** The version or the operation that a list was made for. Keys are compared by identity, and keep no list in memory. */
+  private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
+  /** The table's version when a list was first made. The plan's columns are that old, also after a refresh. */
+  private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
   private final SparkSession session;
   private final boolean afterAnalysis;
@@ -43,7 +41,6 @@ final class FreshFileLists extends Rule<LogicalPlan> {
     this.afterAnalysis = afterAnalysis;
   }
 
-  /** The rule to run after analysis. Lists that are new then were made by the present operation. */
   static FreshFileLists afterAnalysis(SparkSession session) {
     return new FreshFileLists(session, true);
   }
@@ -52,80 +49,77 @@ final class FreshFileLists extends Rule<LogicalPlan> {
     return new FreshFileLists(session, false);
   }
 
-  /** Whether a table's columns and files are those that it has now. */
+  /** The list of files that a node of a plan reads; null if it has none. */
+  static FileIndex listOf(LogicalPlan node) {
+    if (node instanceof LogicalRelation table && table.relation() instanceof HadoopFsRelation files) {
+      return files.location();
+    }
+    // Formats that spark.sql.sources.useV1SourceList does not name.
+    return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files ? files.fileIndex() : null;
+  }
+
+  /** Whether a table's columns are known to be those that it has now. */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
-    Path files = trackedFiles(table);
-    TableVersions.Seen seen = files == null ? null : TableVersions.of(files, session);
-    return seen != null
-        && seen.isKnown()
-        && seen.version().equals(MADE_OF.get(((HadoopFsRelation) table.relation()).location()));
+    Version version = TableVersions.of(table, session);
+    return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
   }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    String operation = Driver.operation();
-    return plan.transformDownWithSubqueries(new PlanRewrite<>(node -> refresh(node, operation)));
+    return plan.transformDownWithSubqueries(new PlanRewrite<>(afterAnalysis ? this::noteIfNew : this::refreshIfOld));
   }
 
-  private LogicalPlan refresh(LogicalPlan node, String operation) {
-    if (!(node instanceof LogicalRelation)) {
+  private LogicalPlan noteIfNew(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (list == null || LISTED_FOR.containsKey(list)) {
       return node;
     }
-    LogicalRelation table = (LogicalRelation) node;
-    if (!(table.relation() instanceof HadoopFsRelation)) {
-      return node;
+    Version version = TableVersions.of(node, session);
+    // A later version may come from a write that ended while the files were listed.
+    if (version != null && version.isOlderThan(Driver.operationStart())) {
+      FIRST_VERSION.put(list, version.name());
+      LISTED_FOR.putIfAbsent(list, version.name());
+    } else {
+      LISTED_FOR.putIfAbsent(list, Driver.operation());
     }
-    HadoopFsRelation relation = (HadoopFsRelation) table.relation();
-    FileIndex list = relation.location();
-    Path files = trackedFiles(table);
-    TableVersions.Seen seen = files == null ? null : TableVersions.of(files, session);
-    if (seen != null && seen.isKnown()) {
-      refreshIfOld(list, seen);
-      return node;
-    }
-    VERSIONS.remove(list);
-    if (afterAnalysis) {
-      // The list may be new. A temporary view keeps it for later operations.
-      LAST_USED_BY.putIfAbsent(list, operation);
-      return node;
-    }
-    String last = LAST_USED_BY.put(list, operation);
-    // Without an operation id nothing tells a new request from the last one.
-    if (last == null || (last.equals(operation) && !operation.isEmpty())) {
-      return node;
-    }
-    if (list instanceof MetadataLogFileIndex) {
-      return withNewLog(table, relation, operation);
-    }
-    list.refresh();
     return node;
   }
 
-  private void refreshIfOld(FileIndex list, TableVersions.Seen seen) {
-    SortedSet<String> listed = VERSIONS.get(list);
-    boolean isNew = listed == null && afterAnalysis && seen.isOlderThan(Driver.operationStart());
-    if (isNew) {
-      MADE_OF.put(list, seen.version());
+  private LogicalPlan refreshIfOld(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (list == null) {
+      return node;
     }
-    if (!isNew && !seen.version().equals(listed)) {
+    Path folder = TableVersions.folder(node);
+    if (folder != null && isRefreshTable()) {
+      // Spark refreshes only this session. A new version refreshes all, on every server.
+      TableVersions.change(Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
+    }
+    Version version = TableVersions.of(node, session);
+    String wanted = version == null ? Driver.operation() : version.name();
+    // Other statements of the session may use the same list.
+    synchronized (list) {
+      // Without an operation id nothing tells a new request from the last one.
+      if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
+        return node;
+      }
+      if (list instanceof MetadataLogFileIndex && node instanceof LogicalRelation table) {
+        return withNewLog(table, (HadoopFsRelation) table.relation(), wanted);
+      }
       list.refresh();
+      LISTED_FOR.put(list, wanted);
+      return node;
     }
-    // After the refresh: other statements of the session may use the same list.
-    VERSIONS.put(list, seen.version());
   }
 
-  /** The folder of a table whose versions are noted; null if there are none. */
-  private static Path trackedFiles(LogicalRelation table) {
-    if (!Safeguards.keepsFileLists()
-        || table.catalogTable().isEmpty()
-        || !(table.relation() instanceof HadoopFsRelation)) {
-      return null;
-    }
-    FileIndex list = ((HadoopFsRelation) table.relation()).location();
-    // What a stream has written has a log of its own.
-    return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1
-        ? null
-        : list.rootPaths().head();
+  /** Whether REFRESH TABLE or {@code catalog.refreshTable} handles this plan. The second has no command of its own. */
+  private static boolean isRefreshTable() {
+    String catalog = Catalog.class.getName();
+    return StackWalker.getInstance()
+        .walk(
+            frames ->
+                frames.anyMatch(
+                    frame -> frame.getClassName().equals(catalog) && frame.getMethodName().equals("refreshTable")));
   }
 
   /** A folder that a stream has written has a log of its files. Its list does nothing on {@code refresh}. */
@@ -135,7 +129,7 @@ final class FreshFileLists extends Rule<LogicalPlan> {
     FileIndex list =
         new MetadataLogFileIndex(
             files.sparkSession(), old.rootPaths().head(), files.options(), Option.apply(files.schema()));
-    LAST_USED_BY.put(list, operation);
+    LISTED_FOR.put(list, operation);
     HadoopFsRelation relation =
         files.copy(
             list,

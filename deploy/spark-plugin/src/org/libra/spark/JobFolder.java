@@ -1,29 +1,30 @@
 package org.libra.spark;
 
-import java.io.File;
 import java.io.IOException;
-import java.nio.file.DirectoryNotEmptyException;
-import java.nio.file.Files;
-import java.util.List;
+import java.util.HashSet;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
-import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 
 /**
  * The folder {@code _temporary/N} of a table, where one job keeps its files until it commits them. Other jobs have
  * folders beside it, and may remove {@code _temporary} when it is empty.
  */
 final class JobFolder {
-  /** How the names begin of what unfinished writes keep beside the files of a table. */
-  private static final List<String> UNFINISHED =
-      List.of("_temporary", ".spark-staging", ".hive-staging", "__magic");
+  /** The folder in a table that has the folders of all jobs. */
+  static final String ALL = "_temporary";
+  /** The names of what unfinished writes keep beside the files of a table. A name with {@code =} is a partition. */
+  private static final Pattern UNFINISHED =
+      Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
+  /** Spark puts the id of the job into the name of each file. */
+  private static final Pattern JOB_ID = Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
   /** Folders of drivers that have crashed are removed after this time. */
   private static final long ABANDONED_AFTER_MS = TimeUnit.DAYS.toMillis(7);
-  /** How many times the folder is tried before its error counts. */
-  private static final int ATTEMPTS = 5;
 
   private final FileSystem fs;
   private final Path path;
@@ -36,18 +37,13 @@ final class JobFolder {
     this.mark = new Path(path, "_temporary/job");
   }
 
-  /** Creates the folder. Another job may remove {@code _temporary}, which is still empty, at that moment. */
+  /** The N of a job's folder. The id is a random UUID. */
+  static int number(String jobId) {
+    return jobId.hashCode() & Integer.MAX_VALUE;
+  }
+
   void create() throws IOException {
-    for (int attempt = 1; ; attempt++) {
-      try {
-        fs.create(mark, true).close();
-        return;
-      } catch (IOException error) {
-        if (attempt == ATTEMPTS) {
-          throw error;
-        }
-      }
-    }
+    Folders.createEmptyFile(fs, mark);
   }
 
   /**
@@ -92,45 +88,76 @@ final class JobFolder {
     return true;
   }
 
-  /** Waits for the commits of other Spark servers into the same table. */
-  SharedTurn takeTurn(boolean isExclusive) throws IOException, InterruptedException {
-    return SharedTurn.take(path.getParent().getParent().toString(), fs, path.getParent(), isExclusive);
-  }
-
   /** Removes the folder, and {@code _temporary} if no other job has one there. */
   void remove() throws IOException {
     Path all = path.getParent();
     long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
-    for (FileStatus other : fs.listStatus(all)) {
-      if (other.getModificationTime() < oldest) {
+    for (FileStatus other : Folders.list(fs, all)) {
+      // Some object stores give 0 as the time of each folder.
+      if (other.getModificationTime() > 0 && other.getModificationTime() < oldest) {
         fs.delete(other.getPath(), true);
       }
     }
     fs.delete(path, true);
-    removeEmpty(all);
+    Folders.removeIfEmpty(fs, all);
   }
 
-  private void removeEmpty(Path folder) throws IOException {
-    try {
-      if ("file".equals(fs.getUri().getScheme())) {
-        // Hadoop first looks whether a local folder is empty, and then deletes whatever is in it.
-        Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
-      } else {
-        fs.delete(folder, false);
-      }
-    } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
-      // The last of them removes it.
-    }
-  }
-
-  /** Deletes the files of a table or partition, but not what other jobs are writing. */
-  static void clear(Path folder, Configuration conf) throws IOException {
-    FileSystem fs = folder.getFileSystem(conf);
-    for (FileStatus entry : fs.listStatus(folder)) {
-      String name = entry.getPath().getName();
-      if (UNFINISHED.stream().noneMatch(name::startsWith)) {
+  /**
+   * Deletes the files of a table or partition, but not what jobs are writing.
+   *
+   * @param table the folder of the table. A partition may have a location around it
+   */
+  static void clear(FileSystem fs, Path folder, Path table) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      if (Folders.contains(entry.getPath(), table)) {
+        clear(fs, entry.getPath(), table);
+      } else if (!isUnfinished(entry)) {
         fs.delete(entry.getPath(), true);
       }
     }
+  }
+
+  /** Whether a job has committed files or partitions into the folder. */
+  static boolean hasCommittedFiles(FileSystem fs, Path folder) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (!Folders.isHidden(name) && (entry.isFile() || name.contains("="))) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Whether the folder exists only because of jobs that have not ended, such as those of a killed server. */
+  static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path folder) throws IOException {
+    Set<String> jobs = new HashSet<>();
+    for (FileStatus job : Folders.list(fs, new Path(folder, ALL))) {
+      jobs.add(job.getPath().getName());
+    }
+    // Number 0 belongs to a Spark without the plug-in. Nothing is known about its job.
+    return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
+  }
+
+  /** A job that was killed during its commit has already moved some of its files. */
+  private static boolean hasOnlyFilesOf(Set<String> jobs, FileSystem fs, Path folder) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (isUnfinished(entry) || name.equals("_SUCCESS")) {
+        continue;
+      }
+      Matcher job = JOB_ID.matcher(name);
+      boolean isOfJobs =
+          entry.isDirectory()
+              ? hasOnlyFilesOf(jobs, fs, entry.getPath())
+              : job.find() && jobs.contains(String.valueOf(number(job.group())));
+      if (!isOfJobs) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private static boolean isUnfinished(FileStatus entry) {
+    return UNFINISHED.matcher(entry.getPath().getName()).matches();
   }
 }

@@ -1,22 +1,33 @@
 package org.libra.spark;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.file.Files;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.FilterFileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.hadoop.mapreduce.OutputCommitter;
 import org.apache.hadoop.mapreduce.TaskAttemptContext;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.hadoop.mapreduce.task.JobContextImpl;
+import org.apache.hadoop.util.Progressable;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import scala.Tuple2;
+import scala.collection.immutable.Map;
 import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Lets several jobs write to one table at the same time without losing rows.
@@ -24,8 +35,8 @@ import scala.collection.immutable.Seq;
  * <p>Hadoop's committer keeps the unfinished files of all jobs in {@code _temporary/0} of the table, and the job that
  * ends first deletes {@code _temporary}. Here each job has a {@link JobFolder} of its own.
  *
- * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So one that fails leaves
- * the table as it was.
+ * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So one whose query fails
+ * leaves the table as it was.
  *
  * <p>This holds for Hadoop's own committers for files. Any other, such as those for object stores, works as it does
  * without this class.
@@ -46,11 +57,12 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private final String jobId;
   private final String table;
   private final boolean replacesPartitions;
-  private final int folderNumber;
   /** The folders that an OVERWRITE replaces. */
-  private transient List<Path> replaced;
+  private final transient List<Path> replaced = new ArrayList<>();
   /** Null for a committer that does not share its folder. */
   private transient FileOutputCommitter committer;
+  /** The lock between servers. Null, except during the commit. */
+  private transient FileSystemLock lock;
 
   /** Called by Spark for each job. */
   public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
@@ -58,8 +70,6 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     this.jobId = jobId;
     table = path;
     replacesPartitions = dynamicPartitionOverwrite;
-    // The id is a random UUID.
-    folderNumber = jobId.hashCode() & Integer.MAX_VALUE;
   }
 
   /**
@@ -70,105 +80,201 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
   }
 
+  /** Called before {@code setupJob} for what an OVERWRITE replaces. */
+  @Override
+  public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
+    // Spark deletes a link, and not the files that it points to.
+    boolean isLink = "file".equals(fs.getUri().getScheme()) && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
+    if (isLink || !orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
+      return super.deleteWithJob(fs, path, recursive);
+    }
+    return replaced.add(path);
+  }
+
   @Override
   public OutputCommitter setupCommitter(TaskAttemptContext context) {
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
     if (!SHARING.contains(found.getClass().getName())) {
-      clearReplaced(conf);
+      // Its tasks may write into the table, and it may commit what a dead job has left. So all goes now, as in Spark.
+      for (Path folder : replaced) {
+        TableVersions.change(Set.of(folder), conf, () -> orThrow(() -> folder.getFileSystem(conf).delete(folder, true)));
+      }
       return found;
     }
-    // Committers read this when they are made.
-    conf.setInt(FOLDER_NUMBER, folderNumber);
+    // Committers read these settings when they are made, on the executors too.
+    conf.setInt(FOLDER_NUMBER, JobFolder.number(jobId));
     conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, true);
+    // With version 2 each task moves its files into the table, where an OVERWRITE would delete them with the old ones.
+    conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
     committer = (FileOutputCommitter) super.setupCommitter(context);
     // Before Hadoop's committer would create it, which fails if another job removes the folder above it.
     orThrow(() -> folder(context).create());
     return committer;
   }
 
-  /** Called before {@code setupJob} for what an OVERWRITE replaces. */
-  @Override
-  public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
-    if (!orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
-      return super.deleteWithJob(fs, path, recursive);
-    }
-    if (replaced == null) {
-      replaced = new ArrayList<>();
-    }
-    return replaced.add(path);
-  }
-
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
     if (committer == null) {
-      change(job, () -> super.commitJob(job, tasks));
+      TableVersions.change(changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
       return;
     }
-    boolean deletes = replaced != null || replacesPartitions;
-    TableLocks.Side turn = COMMITS.side(table, deletes);
-    turn.take();
+    SaveMode mode = SaveModeAtCommit.of(job.getConfiguration());
+    boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
+    TableLocks.Side side = COMMITS.side(table, isExclusive);
+    side.take();
     try {
-      JobFolder folder = orThrow(() -> folder(job));
-      SharedTurn shared = Safeguards.sharesCatalog() ? takeShared(folder, deletes) : null;
-      try {
-        orThrow(folder::check);
-        if (shared != null) {
-          orThrow(shared::check);
-        }
-        change(
-            job,
-            () -> {
-              clearReplaced(job.getConfiguration());
-              orThrow(folder::createPartitions);
-              super.commitJob(job, tasks);
-            });
-      } finally {
-        if (shared != null) {
-          shared.end();
-        }
-      }
+      lock = takeLock(job, isExclusive);
+      orThrow(() -> commitUnderLock(job, tasks, mode));
     } finally {
-      turn.release();
+      if (lock != null) {
+        lock.release();
+        lock = null;
+      }
+      side.release();
     }
-    removeFolder(job);
+    LockedCommand command = LockedCommand.current();
+    if (command != null && command.createsTableIn(new Path(table))) {
+      // Until the catalog has the table, the job's folder shows that the files belong to no table.
+      command.atEnd(() -> removeFolders(job));
+    } else {
+      removeFolders(job);
+    }
   }
 
-  /** Waits for the commits of other Spark servers. */
-  private static SharedTurn takeShared(JobFolder folder, boolean deletes) {
+  /** Waits for the commits of other Spark servers. They can write the same folder without sharing a catalog. */
+  private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
     try {
-      return folder.takeTurn(deletes);
+      return FileSystemLock.take(table, files(job), new Path(table, JobFolder.ALL), isExclusive);
     } catch (IOException error) {
-      throw new UncheckedIOException(error);
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     } catch (InterruptedException error) {
       Thread.currentThread().interrupt();
       throw new IllegalStateException("nothing was written: the statement was cancelled", error);
     }
   }
 
-  private void change(JobContext job, Runnable change) {
-    TableVersions.change(new Path(table), job.getConfiguration(), change);
+  private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode) throws IOException {
+    JobFolder folder = folder(job);
+    folder.check();
+    checkLocks("nothing was written: ");
+    Path root = new Path(table);
+    boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
+    if (needsNewFolder && JobFolder.hasCommittedFiles(files(job), root)) {
+      if (mode == SaveMode.Ignore) {
+        return;
+      }
+      throw Errors.unchecked((Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
+    }
+    if (mode == SaveMode.Overwrite && replaced.isEmpty()) {
+      replaced.add(root);
+    }
+    TableVersions.change(
+        changedFolders(tasks),
+        job.getConfiguration(),
+        () -> {
+          replaced.forEach(path -> orThrow(() -> clear(path, job)));
+          orThrow(folder::createPartitions);
+          super.commitJob(new CheckedJob(job), tasks);
+        });
+  }
+
+  /** Removes a folder that an OVERWRITE replaces. It stays if a job writes into it, as this one does into the table's. */
+  private void clear(Path folder, JobContext job) throws IOException {
+    FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
+    JobFolder.clear(fs, folder, new Path(table));
+    Folders.removeIfEmpty(fs, folder);
+  }
+
+  /** The table's folder, and those of its partitions elsewhere. They may belong to other tables too. */
+  @SuppressWarnings("unchecked")
+  private Set<Path> changedFolders(Seq<TaskCommitMessage> tasks) {
+    Path root = new Path(table);
+    Set<Path> folders = new HashSet<>(replaced);
+    for (TaskCommitMessage task : CollectionConverters.asJava(tasks)) {
+      Map<String, String> filesElsewhere = ((Tuple2<Map<String, String>, ?>) task.obj())._1();
+      CollectionConverters.asJava(filesElsewhere).values().forEach(file -> folders.add(new Path(file).getParent()));
+    }
+    folders.removeIf(folder -> Folders.contains(root, folder));
+    folders.add(root);
+    return folders;
+  }
+
+  /** Fails if this commit or its statement has lost a lock. */
+  private void checkLocks(String consequence) {
+    try {
+      lock.check();
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.checkLocks();
+      }
+    } catch (IOException error) {
+      throw new UncheckedIOException(consequence + error.getMessage(), error);
+    }
+  }
+
+  private void beforeStep() {
+    checkLocks("the write has stopped, and may have changed a part of the files: ");
+  }
+
+  /** Hadoop's committer reports progress to its job before it moves each file. That is when the locks are checked. */
+  private final class CheckedJob extends JobContextImpl implements Progressable {
+    CheckedJob(JobContext job) {
+      super(job.getConfiguration(), job.getJobID());
+    }
+
+    @Override
+    public void progress() {
+      beforeStep();
+    }
+  }
+
+  /** A file system that checks the locks before it deletes or moves anything. */
+  private final class CheckedFiles extends FilterFileSystem {
+    CheckedFiles(FileSystem fs) {
+      super(fs);
+    }
+
+    @Override
+    public boolean delete(Path path, boolean recursive) throws IOException {
+      beforeStep();
+      return super.delete(path, recursive);
+    }
+
+    @Override
+    public boolean rename(Path from, Path to) throws IOException {
+      beforeStep();
+      return super.rename(from, to);
+    }
+  }
+
+  /** Spark replaces partitions through the file system of this path. During the commit, that one checks the locks. */
+  @Override
+  @SuppressWarnings("serial")
+  public Path stagingDir() {
+    if (lock == null) {
+      return super.stagingDir();
+    }
+    return new Path(super.stagingDir().toUri()) {
+      @Override
+      public FileSystem getFileSystem(Configuration conf) throws IOException {
+        return new CheckedFiles(super.getFileSystem(conf));
+      }
+    };
   }
 
   @Override
   public void abortJob(JobContext job) {
     if (committer == null) {
-      super.abortJob(job);
-      return;
-    }
-    removeFolder(job);
-    try {
-      stagingDir().getFileSystem(job.getConfiguration()).delete(stagingDir(), true);
-    } catch (IOException error) {
-      LOG.warn("cannot remove {}", stagingDir(), error);
+      // Its tasks may have published files.
+      TableVersions.change(Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
+    } else {
+      removeFolders(job);
     }
   }
 
-  private void clearReplaced(Configuration conf) {
-    if (replaced != null) {
-      replaced.forEach(path -> orThrow(() -> JobFolder.clear(path, conf)));
-      replaced = null;
-    }
+  private FileSystem files(JobContext job) throws IOException {
+    return new Path(table).getFileSystem(job.getConfiguration());
   }
 
   private JobFolder folder(JobContext job) throws IOException {
@@ -176,9 +282,14 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /** The rows are in the table, or the job has failed already: what is left only takes space. */
-  private void removeFolder(JobContext job) {
+  private void removeFolders(JobContext job) {
     try {
       folder(job).remove();
+      files(job).delete(stagingDir(), true);
+      if (replacesPartitions) {
+        // The job's folder was below the staging folder, but its lock was here.
+        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.ALL));
+      }
     } catch (IOException error) {
       LOG.warn("cannot remove the temporary files of a write to {}", table, error);
     }

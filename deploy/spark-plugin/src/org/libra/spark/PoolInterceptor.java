@@ -110,7 +110,8 @@ public final class PoolInterceptor implements ServerInterceptor {
     String user = headers.get(USER);
     Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
-    return new SimpleForwardingServerCallListener<Q>(next.startCall(call, headers)) {
+    IgnoredSettings.Call<Q, A> notingCall = new IgnoredSettings.Call<>(call);
+    return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private String operation;
       private boolean isRefused;
 
@@ -124,6 +125,7 @@ public final class PoolInterceptor implements ServerInterceptor {
           isRefused = true;
           return;
         }
+        message = notingCall.withoutIgnoredSettings(message);
         if (message instanceof ExecutePlanRequest) {
           operation = ((ExecutePlanRequest) message).getOperationId();
         } else if (cancelJobs && message instanceof InterruptRequest) {
@@ -177,7 +179,7 @@ public final class PoolInterceptor implements ServerInterceptor {
 
   /** Cancels the jobs of an operation, and those that it has not started yet. */
   private static void cancel(String operation) {
-    TableTurn.cancel(operation);
+    LockedCommand.cancel(operation);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
       context.get().cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");

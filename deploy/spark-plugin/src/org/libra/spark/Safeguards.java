@@ -11,7 +11,7 @@ import scala.runtime.BoxedUnit;
 
 /**
  * Puts into Spark what several users of one server need: rules for their plans, and settings that no session can
- * change. A setting that the server's own configuration has is left as it is.
+ * change. A setting of the server's own configuration is left as it is, unless it only names Spark's default protocol.
  */
 final class Safeguards {
   /** How many tables each session keeps lists of files for. With 0 a statement sees what others have written. */
@@ -23,13 +23,14 @@ final class Safeguards {
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
   /** Who moves the files of an INSERT into their table. */
   static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
+  static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
 
   /** Spark does not count what Parquet's vectored reads read. Without the numbers no pool could limit them. */
   private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
-  private static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
 
   /** Those that have the rules already. All sessions of a server share them. */
   private static SparkSessionExtensions last;
+  private static volatile boolean commitsWrites;
   private static volatile boolean keepsFileLists;
   private static volatile boolean sharesCatalog;
 
@@ -40,6 +41,11 @@ final class Safeguards {
     SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL);
     SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL);
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
+  }
+
+  /** Whether {@link JobFolderCommitProtocol} commits the writes of this server. */
+  static boolean commitsWrites() {
+    return commitsWrites;
   }
 
   /** Whether lists of files are kept until somebody writes the table. */
@@ -96,10 +102,10 @@ final class Safeguards {
   private static void configure(SparkContext context) {
     SparkConf conf = context.conf();
     String protocol = JobFolderCommitProtocol.class.getName();
-    conf.setIfMissing(COMMIT_PROTOCOL, protocol);
-    conf.setIfMissing(STREAM_COMMIT_PROTOCOL, StreamCommitProtocol.class.getName());
-    keepsFileLists =
-        conf.getBoolean(ALL_WRITERS, false) && conf.get(COMMIT_PROTOCOL, "").equals(protocol);
+    replaceDefault(conf, COMMIT_PROTOCOL, protocol);
+    replaceDefault(conf, STREAM_COMMIT_PROTOCOL, StreamCommitProtocol.class.getName());
+    commitsWrites = conf.get(COMMIT_PROTOCOL).equals(protocol);
+    keepsFileLists = conf.getBoolean(ALL_WRITERS, false) && commitsWrites;
     if (!keepsFileLists) {
       conf.setIfMissing(KEPT_FILE_LISTS, "0");
     }
@@ -110,15 +116,26 @@ final class Safeguards {
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
   }
 
-  /** The rules with which a program sees what others write, and takes turns with them. */
+  private static void replaceDefault(SparkConf conf, String key, String protocol) {
+    if (!conf.contains(key) || IgnoredSettings.isSparksDefault(key, conf.get(key))) {
+      conf.set(key, protocol);
+    }
+  }
+
+  /** The rules with which a program sees what others write, and does not harm their writes. */
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
-    // Before the others, because it may put them off until the statement's turn.
-    extensions.injectPlanNormalizationRule(session -> new TableTurns((SparkSession) session));
+    // Before the others, because it may put them off until the statement has its locks.
+    extensions.injectPlanNormalizationRule(session -> new TableLockRule((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());
+    extensions.injectHintResolutionRule(session -> new ForgetStoredFunctions((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new ForgetOldTables((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> FreshFileLists.afterAnalysis((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> FreshFileLists.beforeExecution((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new UserInPlan((SparkSession) session));
+    // After the others, because it needs the plan as Spark's cache sees it.
+    extensions.injectPlanNormalizationRule(session -> new FreshCachedRows((SparkSession) session));
   }
 
   /** By default each session keeps the tables of an Iceberg catalog for 30 s, and misses what others write meanwhile. */

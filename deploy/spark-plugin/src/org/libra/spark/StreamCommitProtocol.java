@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import java.util.Set;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
@@ -27,6 +28,6 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
 
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
-    TableVersions.change(new Path(table), job.getConfiguration(), () -> super.commitJob(job, tasks));
+    TableVersions.change(Set.of(new Path(table)), job.getConfiguration(), () -> super.commitJob(job, tasks));
   }
 }

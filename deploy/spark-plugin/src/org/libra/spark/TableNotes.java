@@ -1,6 +1,5 @@
 package org.libra.spark;
 
-import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -20,38 +19,31 @@ import org.apache.hadoop.fs.Path;
  * them. So a server sees with one look whether its list of the table's files is still right, and whoever dies, no
  * other process has to tell it.
  *
- * <p>A server creates the folder when it first keeps a list. Without the folder nobody keeps one, and writers have
- * nothing to note.
+ * <p>Only a {@link LockedCommand} creates the folder. Without the folder nobody keeps a list, and writers have nothing
+ * to note. The names of the files begin with {@code _}, so that Spark ignores them when a glob matches the folder. The
+ * plug-in of 48bcabc writes them without.
  */
 final class TableNotes {
   private static final String ALL = "_libra";
   private static final String VERSION = "version-";
   /** A writer is moving files at this moment. Lists that are made now may lack some. */
   private static final String CHANGING = "changing-";
-  /** A writer that was killed while it moved files leaves its note. It counts no more after this time. */
+  /** A writer that was killed while it moved files leaves its note. After this time the note counts as a version. */
   private static final long ABANDONED_AFTER_MS = TimeUnit.HOURS.toMillis(1);
-
-  private static final int MAX_ATTEMPTS = 10;
 
   private final FileSystem fs;
   private final Path folder;
 
-  private TableNotes(FileSystem fs, Path folder) {
-    this.fs = fs;
-    this.folder = folder;
-  }
-
-  /** The notes about the table in this folder. */
-  static TableNotes of(Path table, Configuration conf) throws IOException {
-    return new TableNotes(
-        table.getFileSystem(conf), new Path(new Path(table.getParent(), ALL), table.getName()));
+  private TableNotes(Path table, Configuration conf) throws IOException {
+    fs = table.getFileSystem(conf);
+    folder = new Path(new Path(table.getParent(), ALL), table.getName());
   }
 
   /** Notes that exist about this folder and those around it: a folder can be a partition of a table. */
   static List<TableNotes> around(Path folder, Configuration conf) throws IOException {
     List<TableNotes> all = new ArrayList<>();
     for (Path path = folder; path.getParent() != null; path = path.getParent()) {
-      TableNotes notes = of(path, conf);
+      TableNotes notes = new TableNotes(path, conf);
       if (notes.fs.exists(notes.folder)) {
         all.add(notes);
       }
@@ -59,34 +51,38 @@ final class TableNotes {
     return all;
   }
 
-  /** The present version. Empty while files are being moved, which is when no list can be kept. */
-  SortedSet<String> version() throws IOException {
-    SortedSet<String> names = names();
-    if (names.isEmpty()) {
-      create(VERSION);
-      names = names();
+  /** The version of the table in this folder. Empty if it has none, or while files are being moved. Writes nothing. */
+  static String version(Path table, Configuration conf) throws IOException {
+    if (table.getParent() == null) {
+      return "";
     }
-    return names.stream().anyMatch(name -> name.startsWith(CHANGING)) ? new TreeSet<>() : names;
-  }
-
-  private SortedSet<String> names() throws IOException {
-    long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
     SortedSet<String> names = new TreeSet<>();
-    for (FileStatus file : files()) {
-      String name = file.getPath().getName();
-      boolean isAbandoned = name.startsWith(CHANGING) && file.getModificationTime() < oldest;
-      if (!isAbandoned) {
-        names.add(name);
+    for (FileStatus file : new TableNotes(table, conf).files()) {
+      if (isChanging(file)) {
+        return "";
       }
+      names.add(file.getPath().getName());
     }
-    return names;
+    return String.join(",", names);
   }
 
-  private FileStatus[] files() throws IOException {
-    try {
-      return fs.listStatus(folder);
-    } catch (FileNotFoundException nobodyKeepsLists) {
-      return new FileStatus[0];
+  static void createIfMissing(Path table, Configuration conf) throws IOException {
+    TableNotes notes = new TableNotes(table, conf);
+    if (notes.files().length == 0) {
+      notes.create(VERSION);
+    }
+  }
+
+  /** Removes the notes about a table that is gone. */
+  static void remove(Path table, Configuration conf) throws IOException {
+    if (table.getParent() == null) {
+      return;
+    }
+    TableNotes notes = new TableNotes(table, conf);
+    if (notes.fs.exists(notes.folder)) {
+      notes.deleteVersions(notes.files());
+      Folders.removeIfEmpty(notes.fs, notes.folder);
+      Folders.removeIfEmpty(notes.fs, notes.folder.getParent());
     }
   }
 
@@ -95,31 +91,34 @@ final class TableNotes {
     return create(CHANGING);
   }
 
-  /** Notes that files have changed. Returns the name of the new version. */
-  String newVersion() throws IOException {
-    // Only older ones: those that come now belong to other writers.
+  /** Notes that files have changed. */
+  void newVersion() throws IOException {
+    // Only older ones are deleted: those that come now belong to other writers.
     FileStatus[] older = files();
-    String version = create(VERSION).getName();
-    for (FileStatus file : older) {
-      if (file.getPath().getName().startsWith(VERSION)) {
+    create(VERSION);
+    deleteVersions(older);
+  }
+
+  private void deleteVersions(FileStatus[] files) throws IOException {
+    for (FileStatus file : files) {
+      if (!isChanging(file)) {
         fs.delete(file.getPath(), false);
       }
     }
-    return version;
   }
 
-  /** A local file system makes a file in several steps, and another writer may remove it between them. */
+  private static boolean isChanging(FileStatus file) {
+    return file.getPath().getName().contains(CHANGING)
+        && file.getModificationTime() >= System.currentTimeMillis() - ABANDONED_AFTER_MS;
+  }
+
+  private FileStatus[] files() throws IOException {
+    return Folders.list(fs, folder);
+  }
+
   private Path create(String kind) throws IOException {
-    for (int attempt = 1; ; attempt++) {
-      Path file = new Path(folder, kind + UUID.randomUUID());
-      try {
-        fs.create(file, true).close();
-        return file;
-      } catch (IOException error) {
-        if (attempt == MAX_ATTEMPTS) {
-          throw error;
-        }
-      }
-    }
+    Path file = new Path(folder, "_" + kind + UUID.randomUUID());
+    Folders.createEmptyFile(fs, file);
+    return file;
   }
 }

@@ -6,103 +6,122 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.SortedSet;
-import java.util.TreeSet;
+import java.util.Set;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.AnalysisException;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import scala.Option;
 
-/** The versions of tables that this server has seen: see {@link TableNotes}. */
+/** Reads and changes the versions of tables. {@link TableNotes} stores them. */
 final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
   private static final long MAX_TABLES = 100_000;
 
   /**
-   * What this server knows of a table. The time is that of {@link System#nanoTime}.
+   * A version of a table.
    *
-   * @param version empty if no list of files can be kept now
-   * @param since when this version was seen for the first time
+   * @param since when this server saw it for the first time, by {@link System#nanoTime}
+   * @param coversAllFiles false if the table has a partition outside of its folder. Writes there change no version
    */
-  record Seen(SortedSet<String> version, long since) {
-    boolean isKnown() {
-      return !version.isEmpty();
-    }
-
+  record Version(String name, long since, boolean coversAllFiles) {
     /** Whether a list that was made after that time has all files of this version. */
     boolean isOlderThan(long time) {
       return since - time < 0;
     }
   }
 
-  private static final Cache<Path, Seen> SEEN = CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
-  /** Versions that writes of this server have made. */
-  private static final Cache<String, Boolean> OWN = CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
+  /** The last version of each folder. */
+  private static final Cache<Path, Version> SEEN = CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
   private TableVersions() {}
 
-  /** The present version of a table's files. */
-  static Seen of(Path table, SparkSession session) {
-    Seen before = SEEN.getIfPresent(table);
-    long now = System.nanoTime();
-    SortedSet<String> version = read(table, session.sessionState().newHadoopConf());
-    boolean isSame = before != null && before.version().equals(version);
-    Seen seen = new Seen(version, isSame ? before.since() : now);
-    if (before != null && !isSame && version.stream().anyMatch(name -> OWN.getIfPresent(name) == null)) {
-      refreshCachedRows(table, session);
+  /** The present version of the table that a node of a plan reads. Null if no version tells whether its files changed. */
+  static Version of(LogicalPlan node, SparkSession session) {
+    Path folder = folder(node);
+    if (folder == null) {
+      return null;
     }
-    SEEN.put(table, seen);
-    return seen;
-  }
-
-  private static SortedSet<String> read(Path table, Configuration conf) {
     try {
-      return TableNotes.of(table, conf).version();
-    } catch (IOException error) {
-      LOG.debug("the files of {} are listed for each statement", table, error);
-      return new TreeSet<>();
+      String name = TableNotes.version(folder, session.sessionState().newHadoopConf());
+      if (name.isEmpty()) {
+        return null;
+      }
+      Version version = SEEN.getIfPresent(folder);
+      if (version == null || !version.name().equals(name)) {
+        TableIdentifier table = ((LogicalRelation) node).catalogTable().get().identifier();
+        version = new Version(name, System.nanoTime(), hasAllFilesIn(folder, table, session));
+        SEEN.put(folder, version);
+      }
+      return version.coversAllFiles() ? version : null;
+    } catch (Exception error) {
+      LOG.debug("the files of {} are listed for each statement", folder, error);
+      return null;
     }
   }
 
-  /** Somebody has changed the table without this server's cache, which may have rows of it. */
-  static void refreshCachedRows(Path table, SparkSession session) {
-    CacheManager cache = session.sharedState().cacheManager();
-    if (!cache.isEmpty()) {
-      cache.recacheByPath(session, table.toString());
+  /** The folder of the table that a node of a plan reads, if such a table can have a version; else null. */
+  static Path folder(LogicalPlan node) {
+    if (!Safeguards.keepsFileLists()
+        || !(node instanceof LogicalRelation table && table.relation() instanceof HadoopFsRelation files)
+        || !table.catalogTable().exists(it -> it.tableType() == CatalogTableType.MANAGED())) {
+      return null;
     }
+    FileIndex list = files.location();
+    // What a stream has written has a log of its own.
+    return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1 ? null : list.rootPaths().head();
   }
 
-  /** Changes files in a folder, and tells all servers that keep a list of them. */
-  static void change(Path folder, Configuration conf, Runnable change) {
+  private static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
+      throws AnalysisException {
+    SessionCatalog catalog = session.sessionState().catalog();
+    // The plan may be older than the table of this name.
+    return catalog.getTableMetadata(table).partitionColumnNames().isEmpty()
+        || catalog
+            .listPartitions(table, Option.empty())
+            .forall(partition -> Folders.contains(folder, new Path(partition.location())));
+  }
+
+  /** Changes files in some folders, and tells all servers that keep a list of them. */
+  static void change(Set<Path> folders, Configuration conf, Runnable change) {
     if (!Safeguards.keepsFileLists()) {
       change.run();
       return;
     }
-    Change noted;
+    Change noted = new Change(folders, conf);
     try {
-      noted = new Change(folder, conf);
+      noted.begin();
+      change.run();
     } catch (IOException error) {
       throw new UncheckedIOException(error);
-    }
-    try {
-      change.run();
     } finally {
       noted.end();
     }
   }
 
-  /** A change of files in a folder, from before the first one until after the last one. */
+  /** A change of files, from before the first one until after the last one. */
   static final class Change {
-    private final Path folder;
+    private final Set<Path> folders;
     private final Configuration conf;
     private final List<Path> begun = new ArrayList<>();
 
-    Change(Path folder, Configuration conf) throws IOException {
-      this.folder = folder;
+    Change(Set<Path> folders, Configuration conf) {
+      this.folders = folders;
       this.conf = conf;
-      for (TableNotes notes : TableNotes.around(folder, conf)) {
+    }
+
+    void begin() throws IOException {
+      for (TableNotes notes : notes()) {
         begun.add(notes.noteChange());
       }
     }
@@ -113,16 +132,24 @@ final class TableVersions {
      */
     void end() {
       try {
-        // Again: somebody may have begun to keep a list since.
-        for (TableNotes notes : TableNotes.around(folder, conf)) {
-          OWN.put(notes.newVersion(), true);
+        // They are looked for again, because a table may have got its first version meanwhile.
+        for (TableNotes notes : notes()) {
+          notes.newVersion();
         }
         for (Path note : begun) {
           note.getFileSystem(conf).delete(note, false);
         }
       } catch (IOException error) {
-        LOG.error("cannot note that {} has changed", folder, error);
+        LOG.error("cannot note that {} has changed", folders, error);
       }
+    }
+
+    private List<TableNotes> notes() throws IOException {
+      List<TableNotes> all = new ArrayList<>();
+      for (Path folder : folders) {
+        all.addAll(TableNotes.around(folder, conf));
+      }
+      return all;
     }
   }
 }

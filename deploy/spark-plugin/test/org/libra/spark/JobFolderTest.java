@@ -83,9 +83,20 @@ class JobFolderTest {
     job.create();
     fs.create(path("part-0.parquet")).close();
     fs.create(path("day=1/part-0.parquet")).close();
-    JobFolder.clear(new Path(table.toString()), conf);
+    Path folder = fs.makeQualified(new Path(table.toString()));
+    JobFolder.clear(fs, folder, folder);
     job.check();
     assertEquals(1, fs.listStatus(new Path(table.toString())).length);
+  }
+
+  @Test
+  void clearingAPartitionAroundItsTableLeavesTheJob() throws IOException {
+    JobFolder job = new JobFolder(path("orders/_temporary/1"), conf);
+    job.create();
+    fs.create(path("part-0.parquet")).close();
+    JobFolder.clear(fs, fs.makeQualified(new Path(table.toString())), fs.makeQualified(path("orders")));
+    job.check();
+    assertFalse(fs.exists(path("part-0.parquet")));
   }
 
   @Test

@@ -7,20 +7,20 @@ import java.nio.charset.StandardCharsets;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 
-/** Another Spark server that has a turn, as a process of its own. So a test can suspend or kill it. */
+/** Another Spark server that has a lock, as a process of its own. So a test can suspend or kill it. */
 final class OtherServer implements AutoCloseable {
   private final Process process;
   private final BufferedReader output;
 
-  /** Starts it and waits until it has a shared turn. */
-  OtherServer(Path turns) throws IOException {
+  /** Starts it and waits until it has a shared lock. */
+  OtherServer(Path folder) throws IOException {
     process =
         new ProcessBuilder(
                 ProcessHandle.current().info().command().orElse("java"),
                 "-cp",
                 System.getProperty("java.class.path"),
                 OtherServer.class.getName(),
-                turns.toString())
+                folder.toString())
             .redirectError(ProcessBuilder.Redirect.INHERIT)
             .start();
     output = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
@@ -32,7 +32,7 @@ final class OtherServer implements AutoCloseable {
     new ProcessBuilder("kill", "-" + name, String.valueOf(process.pid())).inheritIO().start().waitFor();
   }
 
-  /** Lets it check its turn. Returns the error; "none" if it still has the turn. */
+  /** Lets it check its lock. Returns the error; "none" if it still has the lock. */
   String check() throws IOException {
     process.getOutputStream().close();
     return output.readLine();
@@ -44,12 +44,12 @@ final class OtherServer implements AutoCloseable {
   }
 
   public static void main(String[] arguments) throws Exception {
-    Path turns = new Path(arguments[0]);
-    SharedTurn turn = SharedTurn.take("orders", turns.getFileSystem(new Configuration()), turns, false);
+    Path folder = new Path(arguments[0]);
+    FileSystemLock lock = FileSystemLock.take("orders", folder.getFileSystem(new Configuration()), folder, false);
     System.out.println("ready");
     System.in.read();
     try {
-      turn.check();
+      lock.check();
       System.out.println("none");
     } catch (IOException error) {
       System.out.println(error.getMessage());

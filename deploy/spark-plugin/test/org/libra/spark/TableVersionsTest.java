@@ -25,24 +25,27 @@ class TableVersionsTest {
     table = new Path(schema.toString(), "orders");
   }
 
-  private Set<String> version() throws IOException {
-    return TableNotes.of(table, conf).version();
+  private String version() throws IOException {
+    return TableNotes.version(table, conf);
   }
 
   private TableVersions.Change change(Path folder) throws IOException {
-    return new TableVersions.Change(folder, conf);
+    TableVersions.Change change = new TableVersions.Change(Set.of(folder), conf);
+    change.begin();
+    return change;
   }
 
   @Test
   void eachWriteGivesANewVersion() throws IOException {
-    Set<String> before = version();
+    TableNotes.createIfMissing(table, conf);
+    String before = version();
     assertFalse(before.isEmpty());
     assertEquals(before, version());
 
     TableVersions.Change write = change(table);
     assertTrue(version().isEmpty(), "files are being moved");
     write.end();
-    Set<String> after = version();
+    String after = version();
     assertFalse(after.isEmpty());
     assertNotEquals(before, after);
 
@@ -53,7 +56,7 @@ class TableVersionsTest {
 
   @Test
   void thereIsNoVersionUntilAllWritesHaveEnded() throws IOException {
-    version();
+    TableNotes.createIfMissing(table, conf);
     TableVersions.Change one = change(table);
     TableVersions.Change other = change(table);
     one.end();
@@ -63,17 +66,20 @@ class TableVersionsTest {
   }
 
   @Test
-  void aKilledWriterIsForgotten() throws IOException {
-    version();
-    Path note = TableNotes.of(table, conf).noteChange();
+  void aKilledWriterCountsAsANewVersionAfterAnHour() throws IOException {
+    TableNotes.createIfMissing(table, conf);
+    String before = version();
+    Path note = TableNotes.around(table, conf).get(0).noteChange();
     long hoursAgo = System.currentTimeMillis() - TimeUnit.HOURS.toMillis(2);
     assertTrue(version().isEmpty());
     note.getFileSystem(conf).setTimes(note, hoursAgo, -1);
     assertFalse(version().isEmpty());
+    assertNotEquals(before, version(), "the writer may have moved files");
   }
 
   @Test
-  void writersNoteNothingIfNobodyKeepsLists() throws IOException {
+  void neitherReadersNorWritersGiveATableItsFirstVersion() throws IOException {
+    assertTrue(version().isEmpty());
     change(table).end();
     assertFalse(Files.exists(schema.resolve("_libra")));
   }

@@ -28,9 +28,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Servers know each other only by their tickets. So each turn that a test takes is like one of another server. */
+/** Servers know each other only by their tickets. So each lock that a test takes is like one of another server. */
 @Timeout(120)
-class SharedTurnTest {
+class FileSystemLockTest {
   private static final int SERVERS = 4;
 
   @TempDir java.nio.file.Path temporary;
@@ -39,7 +39,12 @@ class SharedTurnTest {
 
   @BeforeEach
   void findFileSystem() throws IOException {
-    fs = FileSystem.getLocal(new Configuration());
+    fs =
+        new FilterFileSystem(FileSystem.getLocal(new Configuration())) {
+          /** Does nothing, as on S3. */
+          @Override
+          public void setTimes(Path path, long modified, long accessed) {}
+        };
   }
 
   @AfterEach
@@ -47,41 +52,45 @@ class SharedTurnTest {
     servers.shutdownNow();
   }
 
-  private SharedTurn take(String lock, boolean isExclusive) throws IOException, InterruptedException {
-    return SharedTurn.take("orders", fs, folder(lock), isExclusive);
+  private FileSystemLock take(String name, boolean isExclusive) throws IOException, InterruptedException {
+    return FileSystemLock.take("orders", fs, folder(name), isExclusive);
   }
 
-  private Path folder(String lock) {
-    return new Path(temporary.toString(), lock);
+  private Path folder(String name) {
+    return new Path(temporary.toString(), name);
+  }
+
+  private int tickets(String name) throws IOException {
+    return fs.listStatus(folder(name), path -> path.getName().startsWith("turn-")).length;
   }
 
   @Test
-  void anExclusiveTurnIsAlone() throws Exception {
+  void anExclusiveLockIsAlone() throws Exception {
     AtomicInteger holders = new AtomicInteger();
-    List<Callable<Boolean>> turns = new ArrayList<>();
+    List<Callable<Boolean>> attempts = new ArrayList<>();
     for (int server = 0; server < SERVERS; server++) {
-      // One of them would share its turn.
+      // One of them would share its lock.
       boolean isExclusive = server != 0;
-      turns.add(
+      attempts.add(
           () -> {
-            SharedTurn turn = take("lock", isExclusive);
+            FileSystemLock lock = take("lock", isExclusive);
             holders.incrementAndGet();
             Thread.sleep(10);
             boolean isAlone = holders.get() == 1;
             holders.decrementAndGet();
-            turn.end();
+            lock.release();
             return isAlone;
           });
     }
     for (int round = 0; round < 10; round++) {
-      for (Future<Boolean> isAlone : servers.invokeAll(turns)) {
+      for (Future<Boolean> isAlone : servers.invokeAll(attempts)) {
         assertTrue(isAlone.get());
       }
     }
   }
 
   @Test
-  void serversThatChooseTheSameNumberTakeTurns() throws Exception {
+  void serversThatChooseTheSameNumberGetTheLockOneAfterTheOther() throws Exception {
     CountDownLatch hasChosen = new CountDownLatch(1);
     CountDownLatch otherBegan = new CountDownLatch(1);
     FileSystem slow =
@@ -104,36 +113,36 @@ class SharedTurnTest {
             return super.create(file, mode, overwrite, buffer, copies, block, progress);
           }
         };
-    Future<SharedTurn> first = servers.submit(() -> SharedTurn.take("orders", slow, folder("lock"), false));
+    Future<FileSystemLock> first = servers.submit(() -> FileSystemLock.take("orders", slow, folder("lock"), false));
     hasChosen.await();
-    Future<SharedTurn> second =
+    Future<FileSystemLock> second =
         servers.submit(
             () -> {
-              SharedTurn turn = take("lock", true);
+              FileSystemLock lock = take("lock", true);
               otherBegan.countDown();
-              return turn;
+              return lock;
             });
-    SharedTurn turn = first.get();
+    FileSystemLock lock = first.get();
     assertFalse(second.isDone());
-    turn.end();
-    second.get().end();
+    lock.release();
+    second.get().release();
   }
 
   @Test
-  void sharedTurnsAreTakenTogether() throws Exception {
-    SharedTurn one = take("lock", false);
-    SharedTurn other = take("lock", false);
-    one.end();
+  void sharedLocksAreTakenTogether() throws Exception {
+    FileSystemLock one = take("lock", false);
+    FileSystemLock other = take("lock", false);
+    one.release();
     other.check();
-    other.end();
-    take("lock", true).end();
+    other.release();
+    take("lock", true).release();
   }
 
   @Test
-  void onlyServersThatDoNotAnswerLoseTheirTurn() throws Exception {
-    SharedTurn living = take("of-the-living", true);
-    Future<SharedTurn> waiting = servers.submit(() -> take("of-the-living", true));
-    while (fs.listStatus(folder("of-the-living")).length < 2) {
+  void onlyServersThatDoNotAnswerLoseTheirLock() throws Exception {
+    FileSystemLock living = take("of-the-living", true);
+    Future<FileSystemLock> waiting = servers.submit(() -> take("of-the-living", true));
+    while (tickets("of-the-living") < 2) {
       Thread.sleep(5);
     }
     try (OtherServer dead = new OtherServer(folder("lock"));
@@ -141,17 +150,18 @@ class SharedTurnTest {
       dead.signal("KILL");
       suspended.signal("STOP");
 
-      SharedTurn turn = take("lock", true);
+      FileSystemLock lock = take("lock", true);
 
-      assertEquals(1, fs.listStatus(folder("lock")).length);
+      assertEquals(1, tickets("lock"));
       suspended.signal("CONT");
-      assertTrue(suspended.check().startsWith("nothing was written: this Spark server has not answered"));
-      turn.check();
-      turn.end();
+      assertTrue(suspended.check().startsWith("this Spark server has lost its lock on orders"));
+      lock.check();
+      lock.release();
     }
     assertFalse(waiting.isDone());
     living.check();
-    living.end();
-    waiting.get().end();
+    living.release();
+    waiting.get().release();
+    assertEquals(0, fs.listStatus(folder("of-the-living")).length);
   }
 }

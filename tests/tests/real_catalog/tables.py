@@ -1,0 +1,487 @@
+"""Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT OTHER_CONNECT GROUP`.
+
+Ana works on the first server, Ben on the other one. GROUP is `all`, `as_in_plain_spark`, or the name of one case. All
+cases run, and each failure is printed. The servers need the classes of `SlowFileSystem.java`.
+"""
+
+import functools
+import logging
+import shutil
+import sys
+import tempfile
+import time
+import traceback
+import uuid
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.parse import urlparse
+
+import pyarrow
+import pyarrow.parquet
+from pyspark.errors import PySparkException
+from pyspark.sql.connect.session import SparkSession
+
+CONNECT, OTHER_CONNECT, GROUP = sys.argv[2], sys.argv[4], sys.argv[5]
+PROTOCOL = "spark.sql.sources.commitProtocolClass"
+SPARKS_PROTOCOL = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol"
+FAILING = "SELECT bigint(raise_error('no')) AS id FROM range(1)"
+# PySpark prints the server's stack trace of each error.
+logging.disable()
+
+CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": []}
+
+
+def case(group):
+    return lambda function: CASES[group].append(function)
+
+
+class Users:
+    """New sessions of both users, a name for a table, and an empty folder."""
+
+    def __init__(self):
+        self.ana = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id=ana").create()
+        self.ben = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id=ben").create()
+        self.table = f"t_{uuid.uuid4().hex[:12]}"
+        self.folder = Path(tempfile.mkdtemp())
+
+    def close(self):
+        self.ana.stop()
+        self.ben.stop()
+        shutil.rmtree(self.folder)
+
+
+def equal(found, wanted, what):
+    assert found == wanted, f"{what}: {found}, not {wanted}"
+
+
+def ids(spark, table):
+    return sorted(row.id for row in spark.sql(f"SELECT id FROM {table}").collect())
+
+
+def by_path(folder):
+    return f"parquet.`{folder}`"
+
+
+def location(spark, table):
+    rows = spark.sql(f"DESCRIBE TABLE EXTENDED {table}").collect()
+    return Path(urlparse(next(row.data_type for row in rows if row.col_name == "Location")).path)
+
+
+def names(folder):
+    return sorted(path.name for path in folder.iterdir() if not path.name.endswith(".crc"))
+
+
+def add_file(folder, *values, name=None):
+    """Writes rows as another program would."""
+    folder.mkdir(parents=True, exist_ok=True)
+    rows = pyarrow.table({"id": pyarrow.array(values, pyarrow.int64())})
+    pyarrow.parquet.write_table(rows, folder / (name or f"copied-{uuid.uuid4().hex}.parquet"))
+
+
+def error_of(action):
+    """The message of the action's error; None if it succeeds."""
+    try:
+        action()
+    except PySparkException as error:
+        return str(error)
+    return None
+
+
+def fails(action, words):
+    error = error_of(action)
+    assert error and words in error, f"the error is {error and error[:500]}, not one with '{words}'"
+
+
+def at_once(*actions):
+    """Runs the actions side by side, and returns their errors."""
+    with ThreadPoolExecutor(len(actions)) as threads:
+        return list(threads.map(error_of, actions))
+
+
+def until(what, condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting until {what}"
+        time.sleep(0.02)
+
+
+def blocked(spark, value):
+    """One row whose task takes 2 s, so that two writes that begin together overlap."""
+    return spark.sql(f"SELECT id FROM range({value}, {value + 1}, 1, 1) WHERE reflect('java.lang.Thread', 'sleep', 2000L) != ''")
+
+
+# One user alone gets what plain Spark gives.
+
+
+@case("as_in_plain_spark")
+def an_overwrite_keeps_its_rows_with_version_2_of_the_committer(it):
+    ana, table, key = it.ana, it.table, "mapreduce.fileoutputcommitter.algorithm.version"
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT id FROM range(10)")
+    add_file(it.folder / "csv", 9)
+    ana.range(2).write.option(key, "2").csv(str(it.folder / "csv"), mode="overwrite")
+    equal(ana.read.csv(str(it.folder / "csv")).count(), 2, "a folder, with the option of a write")
+    ana.sql(f"SET {key}=2")
+    ana.sql(f"INSERT OVERWRITE {table} SELECT id FROM range(3)")
+    equal(ids(ana, table), [0, 1, 2], "a table")
+    ana.sql(f"INSERT OVERWRITE DIRECTORY '{it.folder}/csv' USING parquet SELECT 5L AS id")
+    equal(ids(ana, by_path(it.folder / "csv")), [5], "INSERT OVERWRITE DIRECTORY")
+    ana.sql(f"CREATE TABLE {table}_days USING orc PARTITIONED BY (day) AS SELECT id, id AS day FROM range(3)")
+    ana.sql(f"INSERT OVERWRITE {table}_days PARTITION (day = 1) VALUES (11)")
+    ana.sql("SET spark.sql.sources.partitionOverwriteMode=dynamic")
+    ana.sql(f"INSERT OVERWRITE {table}_days VALUES (12, 2)")
+    equal(ids(ana, f"{table}_days"), [0, 11, 12], "partitions")
+    equal(names(location(ana, f"{table}_days")), ["_SUCCESS", "day=0", "day=1", "day=2"], "the table's folder")
+
+
+@case("as_in_plain_spark")
+def an_overwrite_with_another_committer_takes_nothing_of_a_dead_job(it):
+    add_file(it.folder, 8)
+    add_file(it.folder / "_temporary/0/task_202601010000_0001_m_000009", 9)
+    it.ana.sql("SET spark.sql.parquet.output.committer.class=SlowFileSystem$OwnCommitter")
+    it.ana.range(2).write.parquet(str(it.folder), mode="overwrite")
+    equal(ids(it.ana, by_path(it.folder)), [0, 1], "the folder")
+
+
+@case("as_in_plain_spark")
+def an_overwrite_without_rows_removes_the_folder_of_its_partition(it):
+    ana, table = it.ana, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT id, id AS day FROM range(2)")
+    ana.sql(f"INSERT OVERWRITE {table} PARTITION (day = 1) SELECT id FROM range(0)")
+    ana.sql(f"MSCK REPAIR TABLE {table} SYNC PARTITIONS")
+    equal([row[0] for row in ana.sql(f"SHOW PARTITIONS {table}").collect()], ["day=0"], "the partitions")
+
+
+@case("as_in_plain_spark")
+def an_overwrite_replaces_partitions_that_are_named_like_temporary_folders(it):
+    for value in (1, 2):
+        rows = it.ana.sql(f"SELECT {value}L AS id, {value} AS _temporary_key")
+        rows.write.partitionBy("_temporary_key").parquet(str(it.folder), mode="overwrite")
+    equal(ids(it.ana, by_path(it.folder)), [2], "the folder")
+
+
+@case("as_in_plain_spark")
+def an_overwrite_of_a_link_leaves_the_folder_that_it_points_to(it):
+    add_file(it.folder / "monday", 1)
+    (it.folder / "latest").symlink_to(it.folder / "monday")
+    it.ana.range(5, 6).write.parquet(str(it.folder / "latest"), mode="overwrite")
+    equal([ids(it.ana, by_path(it.folder / name)) for name in ("monday", "latest")], [[1], [5]], "both folders")
+
+
+@case("as_in_plain_spark")
+def a_table_leaves_nothing_among_other_peoples_folders(it):
+    ana, table, lake = it.ana, it.table, it.folder
+    add_file(lake / "day=1", 1)
+    add_file(lake / "day=2", 2)
+    ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{lake}/day=1'")
+    equal(ids(ana, table), [1], "the table")
+    ana.sql(f"INSERT INTO {table} VALUES (3)")
+    equal(names(lake), ["day=1", "day=2"], "the folder around the table")
+    equal(ana.read.parquet(f"{lake}/*").count(), 3, "a glob")
+
+
+@case("as_in_plain_spark")
+def a_glob_reads_the_tables_of_a_schema_and_a_dropped_table_leaves_nothing(it):
+    ana, schema = it.ana, it.table
+    ana.sql(f"CREATE SCHEMA {schema} LOCATION '{it.folder}/schema'")
+    ana.sql(f"CREATE TABLE {schema}.one USING parquet AS SELECT 1L AS id")
+    equal(ids(ana, f"{schema}.one"), [1], "the table")
+    equal(ana.read.parquet(f"{it.folder}/schema/*").count(), 1, "a glob")
+    ana.sql(f"ALTER TABLE {schema}.one RENAME TO {schema}.two")
+    ana.sql(f"DROP TABLE {schema}.two")
+    equal(names(it.folder / "schema"), [], "the schema's folder")
+
+
+@case("as_in_plain_spark")
+def a_failed_save_as_table_with_overwrite_leaves_no_table(it):
+    it.ana.range(2).write.saveAsTable(it.table)
+    fails(lambda: it.ana.sql(FAILING).write.saveAsTable(it.table, mode="overwrite"), "USER_RAISED_EXCEPTION")
+    equal(it.ana.catalog.tableExists(it.table), False, "whether the table exists")
+
+
+@case("as_in_plain_spark")
+def a_new_table_never_deletes_files_of_others(it):
+    add_file(it.folder, 1)
+    (it.folder / "_temporary/17").mkdir(parents=True)
+    create = f"CREATE TABLE {it.table} USING parquet LOCATION '{it.folder}' AS SELECT 2L AS id"
+    fails(lambda: it.ana.sql(create), "non-empty directory")
+    fails(lambda: it.ana.range(2, 3).write.parquet(str(it.folder)), "PATH_ALREADY_EXISTS")
+    equal(ids(it.ana, by_path(it.folder)), [1], "the folder")
+
+
+# Settings.
+
+
+@case("with_the_plug_in")
+def sparks_own_commit_protocol_is_ignored_with_a_note(it):
+    ana, table = it.ana, it.table
+    assert ana.sql(f"SET {PROTOCOL}={SPARKS_PROTOCOL}").first().value.startswith("ignored: ")
+    with warnings.catch_warnings(record=True) as notes:
+        warnings.simplefilter("always")
+        ana.conf.set(PROTOCOL, SPARKS_PROTOCOL)
+    assert any(f"{PROTOCOL} is ignored: " in str(note.message) for note in notes), notes
+    fails(lambda: ana.conf.set(PROTOCOL, "com.example.Protocol"), "CANNOT_MODIFY_STATIC_CONFIG")
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
+    fails(lambda: ana.sql(f"INSERT OVERWRITE {table} {FAILING}"), "USER_RAISED_EXCEPTION")
+    equal(ids(ana, table), [1], "the table after a failed OVERWRITE")
+
+
+# Nobody reads old rows.
+
+
+def read_often(spark, table):
+    """Reads a table until the session keeps its files: a list that was made beside a new version is not trusted."""
+    for _ in range(2):
+        found = ids(spark, table)
+    return found
+
+
+def is_from_cache(spark, table):
+    return "InMemoryRelation" in spark.sql(f"EXPLAIN SELECT id FROM {table}").first()[0]
+
+
+@case("with_the_plug_in")
+def a_cached_table_shows_what_another_server_writes(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT id, 1 AS day FROM range(2)")
+    ben.sql(f"CACHE TABLE {table}")
+    ben.sql(f"CACHE TABLE odd AS SELECT id FROM {table} WHERE id % 2 = 1")
+    ana.sql(f"INSERT INTO {table} VALUES (3, 2)")
+    equal((ids(ben, "odd"), ids(ben, table)), ([1, 3], [0, 1, 3]), "a cached query and its cached table")
+    assert is_from_cache(ben, table) and ben.catalog.isCached("odd")
+    ben.sql(f"TRUNCATE TABLE {table}")
+    equal((ids(ben, table), ids(ben, "odd")), ([], []), "both after TRUNCATE")
+    ben.catalog.clearCache()
+
+
+@case("with_the_plug_in")
+def cached_rows_stay_until_another_program_changes_the_files(it):
+    ben, table = it.ben, it.table
+    add_file(it.folder, 1, 2)
+    ben.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.folder}'")
+    ben.sql(f"CACHE TABLE {table}")
+    # The same random text shows that the rows were not computed again.
+    frame = ben.read.parquet(str(it.folder)).selectExpr("id", "reflect('java.util.UUID', 'randomUUID') AS text").cache()
+    equal(sorted(frame.collect()), sorted(frame.collect()), "a cached frame, read twice")
+    add_file(it.folder, 3, 4, name="new.parquet")
+    neighbour = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id=eve").create()
+    equal((len(ids(neighbour, table)), frame.count()), (4, 4), "after a file was added")
+    (it.folder / "new.parquet").unlink()
+    equal((ids(neighbour, table), frame.count()), ([1, 2], 2), "after a file was deleted")
+    neighbour.stop()
+    ben.catalog.clearCache()
+
+
+@case("with_the_plug_in")
+def a_cached_text_table_of_hive_shows_new_rows(it):
+    it.ana.sql(f"CREATE TABLE {it.table} STORED AS textfile AS SELECT 1L AS id")
+    it.ben.sql(f"CACHE TABLE {it.table}")
+    it.ana.sql(f"INSERT INTO {it.table} VALUES (2)")
+    equal(ids(it.ben, it.table), [1, 2], "the table")
+    it.ben.catalog.clearCache()
+
+
+@case("with_the_plug_in")
+def refresh_table_shows_a_copied_file_to_everybody(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
+    folder = location(ana, table)
+    equal(read_often(ben, table), [1], "at first")
+    add_file(folder, 2)
+    if ben.conf.get("spark.libra.allWritersUsePlugin") == "true":
+        equal(ids(ben, table), [1], "the list that Ben keeps")
+    ana.sql(f"REFRESH TABLE {table}")
+    equal(read_often(ben, table), [1, 2], "after REFRESH TABLE")
+    add_file(folder, 3)
+    ana.catalog.refreshTable(table)
+    equal(ids(ben, table), [1, 2, 3], "after catalog.refreshTable")
+
+
+@case("with_the_plug_in")
+def writes_to_a_partition_outside_of_its_table_are_seen(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table}_other USING parquet AS SELECT 1L AS id")
+    elsewhere = location(ana, f"{table}_other")
+    ana.sql(f"CREATE TABLE {table} (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
+    ana.sql(f"ALTER TABLE {table} ADD PARTITION (day = 1) LOCATION '{elsewhere}'")
+    equal(read_often(ben, table), [1], "at first")
+    ana.range(2, 3).write.parquet(str(elsewhere), mode="append")
+    equal((ids(ben, table), read_often(ben, f"{table}_other")), ([1, 2], [1, 2]), "after a write by path")
+    ana.sql(f"INSERT INTO {table} VALUES (3, 1)")
+    equal(ids(ben, f"{table}_other"), [1, 2, 3], "the table that has the partition's folder")
+
+
+@case("with_the_plug_in")
+def rows_of_hives_writer_are_seen_by_a_user_who_reads_meanwhile(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql("SET spark.sql.hive.convertMetastoreParquet=false")
+    ana.sql(f"CREATE TABLE {table} (id BIGINT) STORED AS parquet")
+    with ThreadPoolExecutor(1) as thread:
+        for rows in range(1, 5):
+            insert = thread.submit(ana.sql, f"INSERT INTO {table} VALUES ({rows})")
+            while not insert.done():
+                ben.sql(f"EXPLAIN SELECT id FROM {table}")
+            insert.result()
+            equal(len(ids(ben, table)), rows, "rows after an INSERT")
+    ana.sql(f"CREATE TABLE {table}_too (id BIGINT) STORED AS parquet")
+    ana.sql(f"FROM range(7, 8) INSERT OVERWRITE {table} SELECT id INSERT INTO {table}_too SELECT id")
+    equal((ids(ben, table), ids(ben, f"{table}_too")), ([7], [7]), "after a statement with two INSERTs")
+
+
+@case("with_the_plug_in")
+def a_replaced_function_has_its_new_body_for_everybody(it):
+    ana, ben, name = it.ana, it.ben, it.table
+    ben.sql("CREATE TEMPORARY FUNCTION own() RETURNS INT RETURN 7")
+    for value in (1, 2):
+        ana.sql(f"CREATE OR REPLACE FUNCTION {name}() RETURNS INT RETURN {value}")
+        ana.sql(f"CREATE OR REPLACE FUNCTION {name}_rows() RETURNS TABLE (id INT) RETURN SELECT {value}")
+        found = ben.sql(f"SELECT {name}(), id, own() FROM {name}_rows()").first()
+        equal(tuple(found), (value, value, 7), "the results of the functions")
+    ana.sql(f"DROP FUNCTION {name}")
+    fails(lambda: ben.sql(f"SELECT {name}()").collect(), "UNRESOLVED_ROUTINE")
+
+
+@case("with_the_plug_in")
+def new_columns_and_files_are_seen_through_identifier_and_the_second_reader(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
+    read_often(ben, table)
+    ana.sql(f"ALTER TABLE {table} ADD COLUMNS (name STRING)")
+    equal(ben.sql("SELECT * FROM IDENTIFIER(:name)", {"name": table}).columns, ["id", "name"], "the columns")
+    add_file(it.folder, 1)
+    ben.conf.set("spark.sql.sources.useV1SourceList", "")
+    ben.read.parquet(str(it.folder)).createOrReplaceTempView("of_path")
+    add_file(it.folder, 2)
+    equal(ids(ben, "of_path"), [1, 2], "a view of a path")
+
+
+# Two writers.
+
+
+@case("with_the_plug_in")
+def two_writers_of_a_new_folder_leave_the_rows_of_one(it):
+    for mode in ("overwrite", "ignore", "error"):
+        folder = it.folder / mode
+        frames = [blocked(it.ana, 1), blocked(it.ben, 2)]
+        errors = at_once(*(lambda rows=rows: rows.write.parquet(str(folder), mode=mode) for rows in frames))
+        found = ids(it.ana, by_path(folder))
+        assert found in ([1], [2]), f"mode {mode}: {found}"
+        winner, loser = errors if found == [1] else reversed(errors)
+        equal(winner, None, f"the error of the writer whose rows are there, with mode {mode}")
+        assert "PATH_ALREADY_EXISTS" in str(loser) if mode == "error" else loser is None, f"mode {mode}: {loser}"
+
+
+@case("with_the_plug_in")
+def two_writers_of_a_new_table_both_append_or_both_replace(it):
+    for mode, allowed in (("append", [[1, 2]]), ("overwrite", [[1], [2]])):
+        frames = [blocked(it.ana, 1), blocked(it.ben, 2)]
+        errors = at_once(*(lambda rows=rows: rows.write.saveAsTable(it.table, mode=mode) for rows in frames))
+        equal(errors, [None, None], f"the errors with mode {mode}")
+        assert ids(it.ana, it.table) in allowed, f"mode {mode}: {ids(it.ana, it.table)}"
+
+
+@case("with_the_plug_in")
+def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
+    ana, table = it.ana, it.table
+    # The hash of this job's id, in Java, is the number of its folder.
+    job = "0f8fad5b-d9cb-469f-a165-70867728950e"
+    number = functools.reduce(lambda hashed, letter: 31 * hashed + ord(letter), job, 0) & 0x7FFFFFFF
+    add_file(it.folder / f"table/_temporary/{number}/task_1", 8)
+    add_file(it.folder / "table", 9, name=f"part-00000-{job}-c000.parquet")
+    ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.folder}/table' AS SELECT 1L AS id")
+    equal(ids(ana, table), [1], "the table")
+    for mode in ("error", "ignore"):
+        add_file(it.folder / mode / "_temporary/17/task_1", 8)
+        ana.range(1).write.parquet(str(it.folder / mode), mode=mode)
+        equal(ids(ana, by_path(it.folder / mode)), [0], f"a folder with mode {mode}")
+
+
+# Long commits.
+
+
+def slow_writers(it):
+    """Three kinds of OVERWRITE, each with its folder. Ana's take a second for each row."""
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.conf.set("mapreduce.output.basename", "slow")
+    ana.conf.set("spark.sql.files.maxRecordsPerFile", "1")
+    ana.sql(f"CREATE TABLE {table} (id BIGINT) USING parquet")
+
+    def overwrite_table(spark, rows):
+        spark.sql(f"INSERT OVERWRITE {table} SELECT id FROM range({rows.start}, {rows.stop}, 1, 1)")
+
+    def overwrite_folder(spark, rows):
+        spark.range(rows.start, rows.stop, 1, 1).write.parquet(str(it.folder / "files"), mode="overwrite")
+
+    def overwrite_partitions(spark, rows):
+        frame = spark.range(rows.start, rows.stop, 1, 1).selectExpr("id", "id % 1000 AS slow")
+        writer = frame.write.option("partitionOverwriteMode", "dynamic").partitionBy("slow")
+        writer.parquet(str(it.folder / "partitions"), mode="overwrite")
+
+    return [
+        (location(ana, table), overwrite_table),
+        (it.folder / "files", overwrite_folder),
+        (it.folder / "partitions", overwrite_partitions),
+    ]
+
+
+def published(folder):
+    return len(list(folder.glob("slow*")))
+
+
+@case("mostly_waiting")
+def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
+    def race(folder, overwrite):
+        with ThreadPoolExecutor(1) as thread:
+            first = thread.submit(overwrite, it.ana, range(60))
+            until("the commit begins", lambda: published(folder) or first.done())
+            began = time.monotonic()
+            overwrite(it.ben, range(1000, 1001))
+            first.result()
+        assert time.monotonic() - began > 55, "the commit was too short for this test"
+        # Ben replaces only one of the partitions.
+        wanted = [*range(1, 60), 1000] if folder.name == "partitions" else [1000]
+        equal(ids(it.ben, by_path(folder)), wanted, f"the rows after {overwrite.__name__}")
+
+    def ben_waits(folder, overwrite):
+        return lambda: race(folder, overwrite)
+
+    equal(at_once(*(ben_waits(*writer) for writer in slow_writers(it))), [None] * 3, "the errors")
+
+
+@case("mostly_waiting")
+def a_commit_stops_when_it_has_lost_its_lock(it):
+    for folder, overwrite in slow_writers(it):
+        # For the table it is the lock of the statement, otherwise that of the commit.
+        is_table = folder.name == it.table
+        tickets = folder.parent / f"_libra/turns/spark_catalog.default.{it.table}" if is_table else folder / "_temporary"
+        with ThreadPoolExecutor(1) as thread:
+            write = thread.submit(overwrite, it.ana, range(30))
+            until("the commit begins", lambda: published(folder) or write.done())
+            next(tickets.glob("turn-*")).unlink()
+            before = published(folder)
+            fails(write.result, "has lost its lock")
+        assert published(folder) <= before + 1, f"{overwrite.__name__} has gone on"
+
+
+def run(function):
+    """Runs a case. Returns whether it has passed."""
+    users, began = Users(), time.monotonic()
+    try:
+        function(users)
+        print(f"ok      {time.monotonic() - began:5.1f} s  {function.__name__}", flush=True)
+        return True
+    except Exception:
+        print(f"FAILED  {function.__name__}\n{traceback.format_exc(limit=3)[:2000]}", flush=True)
+        return False
+    finally:
+        users.close()
+
+
+def chosen(group):
+    return [function for function in CASES[group] if GROUP in ("all", group, function.__name__)]
+
+
+with ThreadPoolExecutor() as background:
+    waiting = background.map(run, chosen("mostly_waiting"))
+    passed = [run(function) for function in chosen("as_in_plain_spark") + chosen("with_the_plug_in")] + list(waiting)
+sys.exit(0 if passed and all(passed) else 1)
