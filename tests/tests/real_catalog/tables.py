@@ -193,6 +193,11 @@ def a_glob_reads_the_tables_of_a_schema_and_a_dropped_table_leaves_nothing(it):
 
 
 @case("as_in_plain_spark")
+def drop_table_if_exists_needs_no_schema(it):
+    it.ana.sql(f"DROP TABLE IF EXISTS {it.table}.anything")
+
+
+@case("as_in_plain_spark")
 def a_failed_save_as_table_with_overwrite_leaves_no_table(it):
     it.ana.range(2).write.saveAsTable(it.table)
     fails(lambda: it.ana.sql(FAILING).write.saveAsTable(it.table, mode="overwrite"), "USER_RAISED_EXCEPTION")

@@ -186,9 +186,10 @@ final class LockedCommand implements ExternalCommandRunner {
     Map<TableIdentifier, Path> folders = new HashMap<>();
     for (TableIdentifier name : changedTables) {
       CatalogTable table = table(name);
-      Option<URI> folder = table == null ? Option.apply(catalog().defaultTablePath(name)) : table.storage().locationUri();
-      if (folder.isDefined()) {
-        folders.put(name, new Path(folder.get()));
+      if (table != null) {
+        table.storage().locationUri().foreach(folder -> folders.put(name, new Path(folder)));
+      } else if (name.database().forall(catalog()::databaseExists)) {
+        folders.put(name, new Path(catalog().defaultTablePath(name)));
       }
     }
     return folders;
