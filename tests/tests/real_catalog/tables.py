@@ -214,6 +214,19 @@ def a_new_table_never_deletes_files_of_others(it):
     equal(ids(it.ana, by_path(it.folder)), [1], "the folder")
 
 
+@case("as_in_plain_spark")
+def a_frame_whose_folder_is_gone_has_its_cached_rows_or_fails(it):
+    add_file(it.folder / "landing", 1, 2)
+    frame = it.ana.read.parquet(str(it.folder / "landing"))
+    frame.createOrReplaceTempView("landed")
+    cached = frame.where("id > 1").cache()
+    equal(cached.count(), 1, "at first")
+    (it.folder / "landing").rename(it.folder / "archive")
+    equal(cached.count(), 1, "the cached rows")
+    fails(lambda: ids(it.ana, "landed"), "FILE_NOT_EXIST")
+    cached.unpersist()
+
+
 # Settings.
 
 
@@ -229,6 +242,16 @@ def sparks_own_commit_protocol_is_ignored_with_a_note(it):
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
     fails(lambda: ana.sql(f"INSERT OVERWRITE {table} {FAILING}"), "USER_RAISED_EXCEPTION")
     equal(ids(ana, table), [1], "the table after a failed OVERWRITE")
+
+
+@case("with_the_plug_in")
+def save_as_table_does_not_drop_the_table_that_it_reads(it):
+    ana, table = it.ana, it.table
+    ana.conf.set("spark.sql.orc.impl", "hive")
+    ana.sql(f"CREATE TABLE {table} USING orc AS SELECT 1L AS id")
+    for rows in (ana.table(table), ana.read.orc(str(location(ana, table))), ana.sql(f"SELECT (FROM {table} SELECT max(id))")):
+        fails(lambda: rows.write.saveAsTable(table, mode="overwrite"), "UNSUPPORTED_OVERWRITE")
+    equal(ids(ana, table), [1], "the table")
 
 
 # Nobody reads old rows.
@@ -299,7 +322,18 @@ def refresh_table_shows_a_copied_file_to_everybody(it):
     equal(read_often(ben, table), [1, 2], "after REFRESH TABLE")
     add_file(folder, 3)
     ana.catalog.refreshTable(table)
-    equal(ids(ben, table), [1, 2, 3], "after catalog.refreshTable")
+    equal(read_often(ben, table), [1, 2, 3], "after catalog.refreshTable")
+    add_file(folder, 4)
+    ana.sql(f"REFRESH '{folder}'")
+    equal(ids(ben, table), [1, 2, 3, 4], "after REFRESH of the folder")
+
+
+@case("with_the_plug_in")
+def a_script_reads_what_it_has_written(it):
+    add_file(it.folder, 1)
+    it.ana.read.parquet(str(it.folder)).createOrReplaceTempView("of_path")
+    write = f"INSERT OVERWRITE DIRECTORY '{it.folder}' USING parquet SELECT 2L AS id"
+    equal(it.ana.sql(f"BEGIN SELECT id FROM of_path; {write}; SELECT id FROM of_path; END").first().id, 2, "the row")
 
 
 @case("with_the_plug_in")
@@ -386,6 +420,25 @@ def two_writers_of_a_new_table_both_append_or_both_replace(it):
 
 
 @case("with_the_plug_in")
+def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
+    tickets = location(ana, table).parent / f"_libra/turns/spark_catalog.default.{table}"
+    # A ticket of a third server lines both statements up.
+    ticket = tickets / f"turn-{1:019}-x-_other"
+    ticket.touch()
+    with ThreadPoolExecutor(2) as threads:
+        drop = threads.submit(ana.sql, f"DROP TABLE {table}")
+        until("Ana waits", lambda: list(tickets.glob(f"turn-{2:019}*")) or drop.done())
+        overwrite = threads.submit(ben.sql, f"INSERT OVERWRITE {table} VALUES (2)")
+        until("Ben waits", lambda: list(tickets.glob(f"turn-{3:019}*")) or overwrite.done())
+        ticket.unlink()
+        drop.result()
+        fails(overwrite.result, "nothing was written: another statement has dropped")
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 3L AS id")
+
+
+@case("with_the_plug_in")
 def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
     ana, table = it.ana, it.table
     # The hash of this job's id, in Java, is the number of its folder.
@@ -395,6 +448,8 @@ def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
     add_file(it.folder / "table", 9, name=f"part-00000-{job}-c000.parquet")
     ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.folder}/table' AS SELECT 1L AS id")
     equal(ids(ana, table), [1], "the table")
+    add_file(it.folder / f"dynamic/.spark-staging-{job}/_temporary/{number}/task_1/day=1", 8)
+    ana.sql(f"CREATE TABLE {table}_too USING parquet LOCATION '{it.folder}/dynamic' AS SELECT 1L AS id")
     for mode in ("error", "ignore"):
         add_file(it.folder / mode / "_temporary/17/task_1", 8)
         ana.range(1).write.parquet(str(it.folder / mode), mode=mode)

@@ -17,6 +17,9 @@ final class Driver {
   /** When the operation of a thread began, by {@link System#nanoTime}. Threads inherit it too. */
   static final String STARTED = "libra.operation.started";
 
+  /** Spark's local property with the id of the streaming query that a thread works for. */
+  private static final String STREAM = "sql.streaming.queryId";
+
   private static volatile SparkContext last;
 
   private Driver() {}
@@ -39,10 +42,27 @@ final class Driver {
     return group == null ? "" : group;
   }
 
+  /**
+   * Like {@link #operation}, but only for one request of a client. A streaming query and the program of a batch keep
+   * their job group for many statements, so for them it is empty.
+   */
+  static String request() {
+    return property(STARTED) == null || property(STREAM) != null ? "" : operation();
+  }
+
   /** When this thread's operation began, by {@link System#nanoTime}; now, if it works for none. */
   static long operationStart() {
     String started = property(STARTED);
     return started == null ? System.nanoTime() : Long.parseLong(started);
+  }
+
+  /** Whether this thread runs a method of Spark, for which Spark has no hook. */
+  static boolean isInside(Class<?> type, String method) {
+    return StackWalker.getInstance()
+        .walk(
+            frames ->
+                frames.anyMatch(
+                    frame -> frame.getClassName().equals(type.getName()) && frame.getMethodName().equals(method)));
   }
 
   /** A local property of this thread; null if it has none of that name. */

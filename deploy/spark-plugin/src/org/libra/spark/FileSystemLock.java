@@ -83,8 +83,8 @@ final class FileSystemLock {
   }
 
   private void chooseNumber() throws IOException {
-    // Others can read from the name which operation they wait for.
-    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.operation() + OPERATION_END + id;
+    // Others can read from the name which operation they wait for. A job group of a batch can be any text.
+    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.request() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
     ticket = choosing;
     Folders.createEmptyFile(fs, choosing);

@@ -29,7 +29,7 @@ final class ForgetStoredFunctions extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    String operation = Driver.operation();
+    String operation = Driver.request();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
       // Spark holds this lock from loading a function until it has looked it up.

@@ -45,6 +45,8 @@ import scala.jdk.javaapi.CollectionConverters;
 final class FreshCachedRows extends Rule<LogicalPlan> {
   /** The fingerprints of each entry's sources. Keys are compared by identity, and keep no entry in memory. */
   private static final Map<CachedRDDBuilder, List<String>> COMPUTED_FROM = new MapMaker().weakKeys().makeMap();
+  /** The fingerprints at the moment when the program of a batch cached a plan, by the canonical plan. */
+  private static final Map<LogicalPlan, List<String>> WHEN_CACHED = RecentEntries.upTo(100);
   /** Held while entries are replaced. */
   private static final Object REBUILD = new Object();
 
@@ -69,6 +71,10 @@ final class FreshCachedRows extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
+    // A program can fill a new entry with a plan that has passed this rule before. A client of Spark Connect cannot.
+    if (Driver.request().isEmpty() && !isRebuilding() && Driver.isInside(CacheManager.class, "cacheQueryInternal")) {
+      WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
+    }
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
       return plan;
     }
@@ -77,7 +83,7 @@ final class FreshCachedRows extends Rule<LogicalPlan> {
       List<Entry> entries = outdated(plan, cache);
       // An entry can be computed from another one. So all are removed first, and the smaller plans come back first.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
-      entries.sort(Comparator.comparingInt(entry -> nodes(entry.cached().plan()).size()));
+      entries.sort(Comparator.comparingInt(entry -> PlanRewrite.nodes(entry.cached().plan()).size()));
       entries.forEach(entry -> cacheAgain(entry, cache));
     }
     return plan;
@@ -93,12 +99,12 @@ final class FreshCachedRows extends Rule<LogicalPlan> {
 
   /** The entries that the plan can use, and that are not known to be right. A new entry is not: it may have an old list. */
   private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
-    List<LogicalPlan> parts = nodes(plan);
-    parts.removeIf(Command.class::isInstance);
+    List<LogicalPlan> parts = PlanRewrite.nodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
     List<Entry> outdated = new ArrayList<>();
     for (CachedData cached : entries(cache)) {
       if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
         Entry entry = new Entry(cached, fingerprints(cached.plan()));
+        COMPUTED_FROM.computeIfAbsent(entry.rows(), rows -> WHEN_CACHED.remove(cached.plan().canonicalized()));
         if (!entry.sources().isEmpty() && !entry.sources().equals(COMPUTED_FROM.get(entry.rows()))) {
           outdated.add(entry);
         }
@@ -119,18 +125,19 @@ final class FreshCachedRows extends Rule<LogicalPlan> {
     }
   }
 
-  /** All nodes of a plan and of its subqueries. */
-  private static List<LogicalPlan> nodes(LogicalPlan plan) {
-    return new ArrayList<>(CollectionConverters.asJava(plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(it -> it))));
-  }
-
-  /** One fingerprint for each source of the plan that has files. */
+  /**
+   * One fingerprint for each source of the plan that has files. None if the folder of a source is gone: then the cached
+   * rows are all that is left of it.
+   */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();
-    for (LogicalPlan node : nodes(plan)) {
+    for (LogicalPlan node : PlanRewrite.nodes(plan)) {
       FileIndex list = FreshFileLists.listOf(node);
       if (list != null) {
         TableVersions.Version version = TableVersions.of(node, session);
+        if (version == null && !FreshFileLists.refresh(list, session)) {
+          return List.of();
+        }
         fingerprints.add(version == null ? String.valueOf(hash(list)) : version.name());
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
@@ -140,7 +147,6 @@ final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   private static long hash(FileIndex list) {
-    list.refresh();
     Seq<Expression> noFilters = CollectionConverters.asScala(List.<Expression>of()).toList();
     long sum = 0;
     for (PartitionDirectory partition : CollectionConverters.asJava(list.listFiles(noFilters, noFilters))) {

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import com.google.common.collect.MapMaker;
+import java.io.IOException;
 import java.util.Map;
 import java.util.Set;
 import org.apache.hadoop.fs.Path;
@@ -10,6 +11,7 @@ import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
@@ -25,10 +27,10 @@ import scala.Option;
  * execution, it refreshes all lists that are not known to be right.
  *
  * <p>A list is known to be right if the table still has the same {@linkplain TableVersions version}. Without a version,
- * for example for files that are read by their path, it is right only for the operation that made it.
+ * for example for files that are read by their path, it is right only for the request that made it.
  */
 final class FreshFileLists extends Rule<LogicalPlan> {
-  /** The version or the operation that a list was made for. Keys are compared by identity, and keep no list in memory. */
+  /** The version or the request that a list was made for. Keys are compared by identity, and keep no list in memory. */
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
   /** The table's version when a list was first made. The plan's columns are that old, also after a refresh. */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
@@ -80,14 +82,15 @@ final class FreshFileLists extends Rule<LogicalPlan> {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
     } else {
-      LISTED_FOR.putIfAbsent(list, Driver.operation());
+      LISTED_FOR.putIfAbsent(list, request());
     }
     return node;
   }
 
   private LogicalPlan refreshIfOld(LogicalPlan node) {
     FileIndex list = listOf(node);
-    if (list == null) {
+    // A micro-batch of a stream reads exactly the files that its source has chosen.
+    if (list == null || node.isStreaming()) {
       return node;
     }
     Path folder = TableVersions.folder(node);
@@ -96,30 +99,55 @@ final class FreshFileLists extends Rule<LogicalPlan> {
       TableVersions.change(Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
     }
     Version version = TableVersions.of(node, session);
-    String wanted = version == null ? Driver.operation() : version.name();
+    String wanted = version == null ? request() : version.name();
     // Other statements of the session may use the same list.
     synchronized (list) {
-      // Without an operation id nothing tells a new request from the last one.
+      // Without an id nothing tells a new request from the last one.
       if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
         return node;
       }
       if (list instanceof MetadataLogFileIndex && node instanceof LogicalRelation table) {
         return withNewLog(table, (HadoopFsRelation) table.relation(), wanted);
       }
-      list.refresh();
-      LISTED_FOR.put(list, wanted);
+      if (refresh(list, session)) {
+        LISTED_FOR.put(list, wanted);
+      }
       return node;
+    }
+  }
+
+  /** Names the present request; empty if there is none. The name changes with each write, because a script may read it. */
+  private static String request() {
+    String id = Driver.request();
+    return id.isEmpty() ? "" : id + " " + TableVersions.changes();
+  }
+
+  /**
+   * Lists the files again, unless their folder is gone. Then it returns false and keeps the list: a read has to fail, as
+   * in plain Spark, and must not succeed without rows.
+   */
+  static boolean refresh(FileIndex list, SparkSession session) {
+    if (list instanceof InMemoryFileIndex && list.rootPaths().size() == 1 && isGone(list.rootPaths().head(), session)) {
+      return false;
+    }
+    synchronized (list) {
+      list.refresh();
+    }
+    return true;
+  }
+
+  private static boolean isGone(Path folder, SparkSession session) {
+    try {
+      return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
+    } catch (IOException error) {
+      // The list may have credentials of its own. If it fails too, it reports the error.
+      return false;
     }
   }
 
   /** Whether REFRESH TABLE or {@code catalog.refreshTable} handles this plan. The second has no command of its own. */
   private static boolean isRefreshTable() {
-    String catalog = Catalog.class.getName();
-    return StackWalker.getInstance()
-        .walk(
-            frames ->
-                frames.anyMatch(
-                    frame -> frame.getClassName().equals(catalog) && frame.getMethodName().equals("refreshTable")));
+    return Driver.isInside(Catalog.class, "refreshTable");
   }
 
   /** A folder that a stream has written has a log of its files. Its list does nothing on {@code refresh}. */

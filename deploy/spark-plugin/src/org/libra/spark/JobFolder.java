@@ -18,6 +18,10 @@ import org.apache.hadoop.fs.Path;
 final class JobFolder {
   /** The folder in a table that has the folders of all jobs. */
   static final String ALL = "_temporary";
+  /** Hadoop creates this file at the end of a commit. */
+  static final String SUCCESS = "_SUCCESS";
+  /** A job that replaces partitions writes into a folder whose name is this and the job's id. */
+  private static final String STAGING = ".spark-staging-";
   /** The names of what unfinished writes keep beside the files of a table. A name with {@code =} is a partition. */
   private static final Pattern UNFINISHED =
       Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
@@ -134,6 +138,12 @@ final class JobFolder {
     for (FileStatus job : Folders.list(fs, new Path(folder, ALL))) {
       jobs.add(job.getPath().getName());
     }
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (name.startsWith(STAGING)) {
+        jobs.add(String.valueOf(number(name.substring(STAGING.length()))));
+      }
+    }
     // Number 0 belongs to a Spark without the plug-in. Nothing is known about its job.
     return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
@@ -142,7 +152,7 @@ final class JobFolder {
   private static boolean hasOnlyFilesOf(Set<String> jobs, FileSystem fs, Path folder) throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {
       String name = entry.getPath().getName();
-      if (isUnfinished(entry) || name.equals("_SUCCESS")) {
+      if (isUnfinished(entry) || name.equals(SUCCESS)) {
         continue;
       }
       Matcher job = JOB_ID.matcher(name);

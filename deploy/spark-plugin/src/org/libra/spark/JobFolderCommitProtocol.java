@@ -98,6 +98,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     if (!SHARING.contains(found.getClass().getName())) {
       // Its tasks may write into the table, and it may commit what a dead job has left. So all goes now, as in Spark.
       for (Path folder : replaced) {
+        beforeStep();
         TableVersions.change(Set.of(folder), conf, () -> orThrow(() -> folder.getFileSystem(conf).delete(folder, true)));
       }
       return found;
@@ -116,6 +117,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
     if (committer == null) {
+      beforeStep();
       TableVersions.change(changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
       return;
     }
@@ -203,7 +205,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   /** Fails if this commit or its statement has lost a lock. */
   private void checkLocks(String consequence) {
     try {
-      lock.check();
+      if (lock != null) {
+        lock.check();
+      }
       LockedCommand command = LockedCommand.current();
       if (command != null) {
         command.checkLocks();

@@ -65,6 +65,8 @@ final class LockedCommand implements ExternalCommandRunner {
   private final Map<TableIdentifier, Option<URI>> created = new HashMap<>();
   /** The folders of those that do not exist yet. */
   private final Set<Path> newFolders = new HashSet<>();
+  /** What the statement's plan assumes about the tables that it writes. */
+  private final Map<TableIdentifier, List<Object>> assumed = new HashMap<>();
   private final List<FileSystemLock> held = new ArrayList<>();
   /** What is done when the statement has ended, the last step first. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
@@ -91,8 +93,21 @@ final class LockedCommand implements ExternalCommandRunner {
     created.put(table, location);
   }
 
+  /** Notes that the plan is right only while the table has its present folder, format and columns. */
+  void reliesOn(TableIdentifier table) {
+    assumed.put(table, layout(table));
+  }
+
+  private List<Object> layout(TableIdentifier name) {
+    CatalogTable table = table(name, session);
+    return table == null
+        ? List.of()
+        : List.of(
+            table.storage().locationUri(), table.provider(), table.schema(), table.partitionColumnNames(), table.bucketSpec());
+  }
+
   boolean changesNothing() {
-    return needed.isEmpty() && changedTables.isEmpty();
+    return needed.isEmpty() && changedTables.isEmpty() && changedFolders.isEmpty();
   }
 
   /** The statement that this thread works for, if it has its locks; else null. */
@@ -152,6 +167,12 @@ final class LockedCommand implements ExternalCommandRunner {
   }
 
   private void run() throws IOException {
+    for (Map.Entry<TableIdentifier, List<Object>> table : assumed.entrySet()) {
+      if (!table.getValue().equals(layout(table.getKey()))) {
+        throw new IOException(
+            "another statement has dropped, renamed or changed " + table.getKey().unquotedString() + " meanwhile");
+      }
+    }
     Configuration conf = session.sessionState().newHadoopConf();
     Map<TableIdentifier, Path> folders = Safeguards.keepsFileLists() ? folders() : Map.of();
     Set<Path> changed = new HashSet<>(folders.values());
@@ -172,7 +193,9 @@ final class LockedCommand implements ExternalCommandRunner {
       }
       Path folder = new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
       FileSystem fs = folder.getFileSystem(conf);
-      if (JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
+      // After a complete commit, a folder that the statement names may belong to a table of another name.
+      boolean mayBeInUse = table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
+      if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
         checkLocks();
         LOG.warn("removing {}: it has only the files of writes that have not ended", folder);
         fs.delete(folder, true);
@@ -185,7 +208,7 @@ final class LockedCommand implements ExternalCommandRunner {
   private Map<TableIdentifier, Path> folders() {
     Map<TableIdentifier, Path> folders = new HashMap<>();
     for (TableIdentifier name : changedTables) {
-      CatalogTable table = table(name);
+      CatalogTable table = table(name, session);
       if (table != null) {
         table.storage().locationUri().foreach(folder -> folders.put(name, new Path(folder)));
       } else if (name.database().forall(catalog()::databaseExists)) {
@@ -201,7 +224,7 @@ final class LockedCommand implements ExternalCommandRunner {
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
-      CatalogTable table = table(name);
+      CatalogTable table = table(name, session);
       if (table == null) {
         TableNotes.remove(folder, conf);
       } else if (table.tableType() == CatalogTableType.MANAGED()
@@ -215,9 +238,10 @@ final class LockedCommand implements ExternalCommandRunner {
   }
 
   /** The catalog's record of a table; null if there is none. */
-  private CatalogTable table(TableIdentifier name) {
+  static CatalogTable table(TableIdentifier name, SparkSession session) {
+    SessionCatalog catalog = session.sessionState().catalog();
     try {
-      return catalog().tableExists(name) ? catalog().getTableMetadata(name) : null;
+      return catalog.tableExists(name) ? catalog.getTableMetadata(name) : null;
     } catch (NoSuchNamespaceException | NoSuchTableException droppedMeanwhile) {
       return null;
     }

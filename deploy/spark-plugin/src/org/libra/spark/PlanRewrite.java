@@ -1,7 +1,10 @@
 package org.libra.spark;
 
+import java.util.List;
 import java.util.function.UnaryOperator;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import scala.Function1;
+import scala.jdk.javaapi.CollectionConverters;
 import scala.runtime.AbstractPartialFunction;
 
 /** A function that Spark applies to each node of a plan. It returns the node itself to leave it as it is. */
@@ -10,6 +13,11 @@ final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
 
   PlanRewrite(UnaryOperator<T> rewrite) {
     this.rewrite = rewrite;
+  }
+
+  /** All nodes of a plan and of its subqueries. */
+  static List<LogicalPlan> nodes(LogicalPlan plan) {
+    return CollectionConverters.asJava(plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(node -> node)));
   }
 
   @Override

@@ -12,6 +12,7 @@ import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -19,9 +20,12 @@ import org.apache.spark.sql.catalyst.plans.logical.Union;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import scala.Option;
 import scala.Product;
@@ -87,8 +91,7 @@ final class TableLockRule extends Rule<LogicalPlan> {
 
   /** EXPLAIN plans a statement without running it, and has to show it as it is. */
   static boolean isExplained() {
-    String command = ExplainCommand.class.getName();
-    return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getClassName().equals(command)));
+    return Driver.isInside(ExplainCommand.class, "run");
   }
 
   @Override
@@ -120,6 +123,8 @@ final class TableLockRule extends Rule<LogicalPlan> {
       Path folder = new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
       locked.needs(folder.toString(), true);
       locked.changes(folder);
+    } else if (command instanceof RefreshResource refresh) {
+      locked.changes(new Path(refresh.path()));
     } else if (CREATE.contains(name)) {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
     } else if (EXCLUSIVE.contains(name) || SHARED.contains(name)) {
@@ -142,6 +147,7 @@ final class TableLockRule extends Rule<LogicalPlan> {
       name += "/" + column + "=" + value.get();
     }
     locked.needs(name, replaces);
+    locked.reliesOn(table.identifier());
   }
 
   private void addCreation(LogicalPlan command, CatalogTable table, LockedCommand locked) {
@@ -149,11 +155,32 @@ final class TableLockRule extends Rule<LogicalPlan> {
     if (mode.contains(SaveMode.Append) && catalog().tableExists(table.identifier())) {
       return;
     }
+    if (mode.contains(SaveMode.Overwrite)) {
+      fields(command, LogicalPlan.class).forEach(query -> refuseIfRead(table.identifier(), query));
+    }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
     // Spark demands an empty folder for a managed table, and for any table that must be new and gets rows.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
+    }
+  }
+
+  /**
+   * Fails if a query reads files that {@code saveAsTable} would delete before it runs the query. Spark's own check misses
+   * subqueries and paths, and works for some formats only while the session keeps the table.
+   */
+  private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
+    CatalogTable table = LockedCommand.table(name, session);
+    if (table == null || table.tableType() != CatalogTableType.MANAGED() || table.storage().locationUri().isEmpty()) {
+      return;
+    }
+    Path folder = new Path(table.location());
+    for (LogicalPlan node : PlanRewrite.nodes(query)) {
+      FileIndex list = FreshFileLists.listOf(node);
+      if (list != null && list.rootPaths().exists(root -> Folders.contains(folder, root))) {
+        throw Errors.unchecked((Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
+      }
     }
   }
 

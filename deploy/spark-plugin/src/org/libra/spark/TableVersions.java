@@ -7,6 +7,7 @@ import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.AnalysisException;
@@ -44,7 +45,14 @@ final class TableVersions {
   /** The last version of each folder. */
   private static final Cache<Path, Version> SEEN = CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
+  private static final AtomicLong CHANGES = new AtomicLong();
+
   private TableVersions() {}
+
+  /** How many changes of files have ended on this server, with or without a version. */
+  static long changes() {
+    return CHANGES.get();
+  }
 
   /** The present version of the table that a node of a plan reads. Null if no version tells whether its files changed. */
   static Version of(LogicalPlan node, SparkSession session) {
@@ -94,11 +102,7 @@ final class TableVersions {
 
   /** Changes files in some folders, and tells all servers that keep a list of them. */
   static void change(Set<Path> folders, Configuration conf, Runnable change) {
-    if (!Safeguards.keepsFileLists()) {
-      change.run();
-      return;
-    }
-    Change noted = new Change(folders, conf);
+    Change noted = new Change(Safeguards.keepsFileLists() ? folders : Set.of(), conf);
     try {
       noted.begin();
       change.run();
@@ -106,6 +110,7 @@ final class TableVersions {
       throw new UncheckedIOException(error);
     } finally {
       noted.end();
+      CHANGES.incrementAndGet();
     }
   }
 
