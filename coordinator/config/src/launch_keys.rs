@@ -99,6 +99,13 @@ const AROUND_LIMITS: [(&str, &str); 8] = [
     ("spark.yarn.executor.memoryOverhead", "executor.memory"),
 ];
 
+/// Why a setting is ignored, if it names Spark's own commit protocol; `None` for all other settings.
+pub fn ignored_commit_protocol(key: &str, value: &str) -> Option<&'static str> {
+    DEFAULT_PROTOCOLS
+        .contains(&(key, value.trim()))
+        .then_some("Libra's protocol lets several programs write a table safely")
+}
+
 impl Launch {
     /// Decides what happens to a setting of a batch.
     pub fn batch_key<'a>(&self, key: &'a str, value: &str) -> BatchKey<'a> {
@@ -107,10 +114,8 @@ impl Launch {
         if is_fixed_port || DECIDED_BY_LIBRA.iter().any(|it| matches(it, key)) {
             return BatchKey::Ignored(LIBRA_DECIDES);
         }
-        if DEFAULT_PROTOCOLS.contains(&(key, value.trim())) {
-            return BatchKey::Ignored(
-                "Libra's protocol lets several programs write a table safely",
-            );
+        if let Some(reason) = ignored_commit_protocol(key, value) {
+            return BatchKey::Ignored(reason);
         }
         let variable = VARIABLES.iter().find_map(|it| key.strip_prefix(it));
         let list = YARN_LISTS.iter().find(|(name, _)| *name == key);

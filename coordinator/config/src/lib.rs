@@ -40,7 +40,7 @@ pub use error::{ConfigError, Mistake, Origin};
 pub use keys::REDACTION_KEY;
 pub use keys::{KEYS, Key};
 pub use launch::{DeployMode, Launch, Manager, STOP_SETTINGS, is_own_key, quantity};
-pub use launch_keys::BatchKey;
+pub use launch_keys::{BatchKey, ignored_commit_protocol};
 pub use launch_limits::{EXECUTOR_INSTANCES, has_dynamic_allocation};
 pub use libra_proto::types::{Address, InvalidAddress};
 pub use load::{LoadOptions, Loaded};

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::{BatchKey, Config, Launch, Spark};
+use libra_config::{BatchKey, Config, Launch, Spark, ignored_commit_protocol};
 use libra_proto::types::is_job_property;
 
 use super::FieldError;
@@ -46,8 +46,10 @@ pub(super) fn is_fixed_conf(key: &str) -> bool {
 
 /// Why a setting of a Livy session is ignored; `None` if it counts, or is refused. Clients of Livy bring the settings of
 /// their former cluster, so their sessions must start with those.
-pub fn ignored_in_livy_session(config: &Config, key: &str) -> Option<&'static str> {
-    if is_job_property(key) {
+pub fn ignored_in_livy_session(config: &Config, key: &str, value: &str) -> Option<&'static str> {
+    if let Some(reason) = ignored_commit_protocol(key, value) {
+        Some(reason)
+    } else if is_job_property(key) {
         Some("Spark sets them for each job")
     } else if config.launches() {
         config.spark.launch.ignored_in_livy_session(key)

@@ -214,8 +214,8 @@ fn conf(service: &Service, resources: &Resources) -> (BTreeMap<String, String>, 
     let config = service.config();
     let mut conf = resources.conf();
     let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    conf.retain(|key, _| {
-        let reason = ignored_in_livy_session(&config, key);
+    conf.retain(|key, value| {
+        let reason = ignored_in_livy_session(&config, key, value);
         if let Some(reason) = reason {
             ignored.entry(reason).or_default().push(key.clone());
         }
