@@ -46,7 +46,21 @@ thread.join()
 print('the second thread works for', users)
 spark.range(1).write.saveAsTable('written')
 spark.sql('CREATE TABLE copied USING parquet AS SELECT * FROM written')
+
+spark.sparkContext.setJobGroup('etl: a/b', 'any text')
+spark.conf.set('mapreduce.fileoutputcommitter.algorithm.version', '2')
+spark.conf.set('spark.sql.sources.commitProtocolClass',
+               'org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol')
+spark.range(1).write.parquet('folder')
+kept = spark.read.parquet('folder')
+spark.range(3).write.parquet('folder', mode='overwrite')
+assert 'libra' in spark.conf.get('spark.sql.sources.commitProtocolClass')
+assert kept.count() == 3
+cached = kept.selectExpr('id', '''reflect('java.util.UUID', 'randomUUID') AS text''').cache()
+assert sorted(cached.collect()) == sorted(cached.where('id >= 0').collect()), 'the cache was filled twice'
 ";
+const SPARKS_PROTOCOL: &str =
+    "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol";
 const PYTHON: &str = "#!/bin/sh\nPYTHON_OF='the archive' exec python3 \"$@\"\n";
 
 /// Writes the files of [`JOB`]. The archive has a Python that tells where it comes from.
@@ -83,7 +97,6 @@ pub(crate) async fn a_batch_of_a_former_cluster_needs_no_change(cluster: &Cluste
     let web = listener.local_addr()?;
     let files = axum::Router::new().fallback(async || "from the web");
     tokio::spawn(axum::serve(listener, files).into_future());
-    let protocol = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol";
     let line = format!(
         "submit|--url|{url}|--user|ann|--detach|{at}/my job.py|--master|yarn|--deploy-mode|cluster\
          |--driver-memory|600m|--driver-java-options|-Down=option|--py-files|{at}/my modules.zip\
@@ -91,7 +104,7 @@ pub(crate) async fn a_batch_of_a_former_cluster_needs_no_change(cluster: &Cluste
          http://{web}/download#remote.txt\
          |--archives|{at}/my env.tar.gz#environment|--conf|spark.pyspark.python=./environment/bin/python\
          |--conf|spark.x=|--conf|spark.yarn.maxAppAttempts=1|--conf|spark.yarn.appMasterEnv.DAY=Monday\
-         |--conf|spark.executor.extraJavaOptions=-Dx=y|--conf|spark.sql.sources.commitProtocolClass={protocol}"
+         |--conf|spark.executor.extraJavaOptions=-Dx=y|--conf|spark.sql.sources.commitProtocolClass={SPARKS_PROTOCOL}"
     );
     let submitted = libra(&line.split('|').collect::<Vec<_>>()).await?;
     let id = submitted.expect(0)?.out.trim().to_owned();
@@ -166,9 +179,15 @@ pub(crate) async fn a_livy_statement_sees_the_write_before_it(spark: &SparkServe
         let request = livy.request(Method::POST, path).json(&body);
         livy.send(request).await?.json::<Value>(&[201])
     };
-    let conf =
-        json!({"spark.master": "yarn", "spark.scheduler.pool": "a", "spark.yarn.queue": "b"});
-    post("/sessions", json!({"name": "etl", "conf": conf})).await?;
+    let conf = json!({
+        "spark.master": "yarn",
+        "spark.scheduler.pool": "a",
+        "spark.yarn.queue": "b",
+        "spark.sql.sources.commitProtocolClass": SPARKS_PROTOCOL,
+    });
+    let session = post("/sessions", json!({"name": "etl", "conf": conf})).await?;
+    let notes = session["log"].to_string();
+    ensure!(notes.contains("commitProtocolClass"), "{session}");
     let statements = "/sessions/etl/statements";
     let slow = "WHERE reflect('java.lang.Thread', 'sleep', 2000L + id) IS NOT NULL";
     let mut last = Value::Null;
