@@ -41,8 +41,8 @@ impl Service {
             let waiting_for = WaitingFor {
                 reason: reason.into(),
                 ahead: waiting.ahead,
-                job_ids,
                 message: defect.unwrap_or_default(),
+                job_ids,
                 ..WaitingFor::default()
             };
             (job, with_kept_slots(registry, job, waiting_for))

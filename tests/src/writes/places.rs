@@ -7,7 +7,8 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 
 use crate::harness::{
-    Cluster, ClusterBuilder, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer, State, Submit,
+    Cluster, ClusterBuilder, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer, State,
+    Submit,
 };
 
 /// An endpoint for coordinators that launch applications.
@@ -67,8 +68,8 @@ impl Places {
         configure: impl Fn(SparkBuilder) -> SparkBuilder,
     ) -> Result<Self> {
         let metastore = Metastore::start().await?;
-        let servers =
-            (0..setup.spark_servers).map(|_| configure(server(&metastore, setup.has_plugin)).start());
+        let servers = (0..setup.spark_servers)
+            .map(|_| configure(server(&metastore, setup.has_plugin)).start());
         let servers = try_join_all(servers).await?;
         let mut all = Vec::new();
         for server in &servers {

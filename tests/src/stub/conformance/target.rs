@@ -49,7 +49,7 @@ pub fn short_settings() -> Settings {
 enum Server {
     Stub(StubSpark),
     Shared(SparkRest),
-    Own(Mutex<SparkServer>),
+    Own(Box<Mutex<SparkServer>>),
 }
 
 /// A server under test.
@@ -83,7 +83,7 @@ impl Target {
     pub fn own(spark: SparkServer) -> Self {
         Self {
             endpoint: spark.endpoint().replacen("sc://", "http://", 1),
-            server: Server::Own(Mutex::new(spark)),
+            server: Server::Own(Box::new(Mutex::new(spark))),
         }
     }
 
