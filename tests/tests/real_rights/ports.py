@@ -188,6 +188,11 @@ def who_replaces_a_table_does_not_change_its_owner():
     script = "BEGIN CREATE OR REPLACE VIEW latest AS SELECT 1 AS n; SELECT current_user(); END"
     assert admin(script) == [("admins",)]
     assert alice("SHOW GRANTS ON latest") == shown["latest"]
+    # Bob's text must not run with Alice's rights.
+    alice("GRANT OWN ON latest TO bob")
+    USERS["bob"][0]("CREATE OR REPLACE VIEW latest AS SELECT 2 AS n")
+    assert ("alice", "OWN", "TABLE") not in [row[:3] for row in admin("SHOW GRANTS ON latest")]
+    assert ("alice", "OWN", "TABLE") in [row[:3] for row in shown["latest"]]
 
 
 def a_refusal_names_the_grant_and_is_collected():

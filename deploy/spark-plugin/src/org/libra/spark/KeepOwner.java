@@ -54,7 +54,9 @@ final class KeepOwner extends Rule<LogicalPlan> {
   /** The owner of what a command replaces; null if it replaces nothing that has an owner. */
   private String ownerOfReplaced(LogicalPlan plan) {
     if (plan instanceof CreateViewCommand view && view.replace() && view.viewType() == PersistedView$.MODULE$) {
-      return find(() -> CatalogObject.ownerOfTable(view.name(), session));
+      // A view reads with the rights of its owner. Only an administrator gains nothing by writing another user's view.
+      boolean wouldGainRights = Grants.present().concern(Caller.current()) && !Caller.current().isAdmin();
+      return wouldGainRights ? null : find(() -> CatalogObject.ownerOfTable(view.name(), session));
     }
     LogicalPlan name =
         plan instanceof ReplaceTable table
