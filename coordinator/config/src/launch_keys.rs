@@ -165,8 +165,8 @@ impl Launch {
             return Some(allowed.to_owned());
         }
         let limit = |part: &str| self.limits.keys().find(|limit| limit.contains(part));
-        if key.ends_with("JavaOptions") {
-            let process = if key.starts_with("spark.executor.") {
+        if key.ends_with("JavaOptions") || key.ends_with("._JAVA_OPTIONS") {
+            let process = if key.starts_with("spark.executor") {
                 "executor"
             } else {
                 "driver"

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use libra_api::{Allowed, Batch, FieldError, SubmitBatchRequest};
-use libra_config::{Launch, Spark};
+use libra_config::{BatchKey, Launch, Spark};
 use libra_proto::registry::{
     BatchProgram, BatchRecord, RejectionCode, SubmitBatch, applied, command,
 };
 use libra_proto::types::{BatchId, UploadReference};
+use libra_raft::registry::LIVY_LEVEL;
 use prost::Message as _;
 
 use crate::conf::check_batch_conf;
@@ -53,8 +54,13 @@ impl Service {
             let message = "no Spark cluster runs batches";
             return Err(ServiceError::new(ErrorCode::NoBatches, message));
         };
-        let request = submission.request;
+        let mut request = submission.request;
         validate(&request, &self.config().spark, &launch)?;
+        if self.view(|registry| registry.feature_level() < LIVY_LEVEL) {
+            // An older node may launch the batch. It would obey these settings, such as another service account.
+            let conf = &mut request.conf;
+            conf.retain(|key, value| !matches!(launch.batch_key(key, value), BatchKey::Ignored(_)));
+        }
         let pool = request.pool.clone();
         let pool = pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;

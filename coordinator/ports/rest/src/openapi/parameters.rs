@@ -8,7 +8,7 @@ use utoipa::openapi::{RefOr, Required};
 const SESSION_ID: &str = "^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$";
 const JOB_ID: &str = "^job-[1-9][0-9]{0,18}$";
 const BATCH_ID: &str = "^batch-[1-9][0-9]{0,18}$";
-const FILE_NAME: &str = "^[A-Za-z0-9_][A-Za-z0-9._@+-]{0,254}$";
+const FILE_NAME: &str = r"^(?![. -])([A-Za-z0-9 ._@+=~()&!'-]|[^\x00-\x7f]){1,255}(?<! )$";
 const USER: &str = "^[A-Za-z0-9._@-]{1,128}$";
 const POOL: &str = "^[!-.0-~]([ -.0-~]{0,126}[!-.0-~])?$";
 const KEY: &str = "^[!-~]{1,255}$";
