@@ -373,7 +373,7 @@ async fn refusals_name_the_field_its_value_and_what_is_allowed() {
             json!({ "file": "libra:../x" }),
             "file",
             "libra:../x",
-            "1 to 255 letters",
+            "1 to 255 bytes",
         ),
         (
             json!({ "file": "/a", "jars": ["libra:b.jar"] }),
