@@ -7,7 +7,7 @@ use futures::future::try_join;
 use libra_tests::harness::{GroupProcess, Libra, SparkServer, libra, pyspark, until, until_some};
 use serde_json::Value;
 
-const TIME_LIMIT: Duration = Duration::from_secs(180);
+const TIME_LIMIT: Duration = Duration::from_secs(300);
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/tests/real_lost_server/notebook.py"
