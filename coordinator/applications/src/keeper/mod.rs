@@ -64,7 +64,7 @@ pub async fn run(
     let mut clock = interval(if launches { INTERVAL } else { IDLE_INTERVAL });
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // SIGCHLD starts a check as soon as a driver on this machine dies. So its session does not wait for the next tick.
-    let mut exits = signal(SignalKind::child()).ok().filter(|_| launches);
+    let mut exits = launches.then(|| signal(SignalKind::child()).ok()).flatten();
     loop {
         tokio::select! {
             _ = clock.tick() => {}
