@@ -73,9 +73,12 @@ pub(crate) async fn spark_servers_die(world: World) -> Result<()> {
 }
 
 async fn kill_spark_servers(world: &World, until: Instant) -> Result<()> {
+    // The first two deaths hit both servers while the load runs. So some session loses its server with every seed.
+    let mut first = [0, 1].into_iter();
     while Instant::now() < until {
         sleep(world.moment(MAX_PAUSE)).await;
-        let (number, down) = (world.one_of(&[0, 1]), world.moment(MAX_DOWN));
+        let number = first.next().unwrap_or_else(|| world.one_of(&[0, 1]));
+        let down = world.moment(MAX_DOWN);
         world.tell(format!("Spark server {number} dies for {down:?}"));
         let down_ms = u64::try_from(down.as_millis())?;
         let spark = &world.sparks()[number];
