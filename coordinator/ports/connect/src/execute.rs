@@ -506,10 +506,15 @@ impl Connect {
 }
 
 /// Whether the client must get the statement's error instead of Spark's answer. True if Spark never had the operation,
-/// or if Libra has stopped the operation because of a limit.
+/// if Libra has stopped the operation because of a limit, or if its session has lost something that it may need.
 fn is_ended_by_libra(record: &StatementRecord) -> bool {
     let has_failed = record.state() == StatementState::Failed;
-    record.started_at_ms == 0 || (has_failed && record.exceeded_limit.is_some())
+    let class = record
+        .error
+        .as_ref()
+        .map(|error| error.error_class.as_str());
+    let is_reset = class == Some(ErrorClass::SessionReset.name());
+    record.started_at_ms == 0 || (has_failed && (record.exceeded_limit.is_some() || is_reset))
 }
 
 /// The error of a query whose Spark server was lost, and whose client does not get the result of a second run.
