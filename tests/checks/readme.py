@@ -22,7 +22,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
-COMMAND_WITHIN = 120
+# One command waits until Spark has started again.
+COMMAND_WITHIN = 300
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 DOCTOR = """libra() { command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
 # A minimal Airflow for the README's DAG: a task runs immediately and raises its exceptions.
