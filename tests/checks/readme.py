@@ -61,6 +61,8 @@ try:
     sys.exit(f"a view has changed without an error: {other.sql('SELECT * FROM complete').collect()}")
 except Exception as error:
     assert "LIBRA_SESSION_RESET" in str(error), error
+# PySpark can wait for ever if it closes its sessions while Python shuts down.
+os._exit(0)
 """
 
 
