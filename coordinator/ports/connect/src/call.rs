@@ -73,7 +73,7 @@ fn is_about_connection(status: &Status) -> bool {
     matches!(kind, SparkErrorKind::Refused | SparkErrorKind::Unreachable)
 }
 
-/// Whether a call has waited in vain for its session to get a Spark server.
+/// Whether a call has failed because its session has no Spark server yet.
 fn has_no_server(response: &Result<http::Response<Body>, Failure>) -> bool {
     let is_starting = matches!(response, Err(Failure::Refused(error)) if error.code == ErrorCode::SessionStarting);
     is_starting || loss_in(response).is_some()

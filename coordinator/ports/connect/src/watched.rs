@@ -308,7 +308,7 @@ impl MessageScanner {
         self.prefix.is_empty() && self.left == 0
     }
 
-    /// `whole` gets each collected message, and whether a message that was not collected has come before it.
+    /// Calls `whole` with each collected message. The flag is true if the scanner has skipped an earlier message.
     fn read(&mut self, mut data: Bytes, mut whole: impl FnMut(&[u8], bool)) {
         while !data.is_empty() {
             if self.left == 0 {

@@ -57,7 +57,7 @@ public final class BatchFiles {
       return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias).getName();
     }
 
-    /** The file on this machine; null if it must be downloaded. */
+    /** Returns the path of the file on this machine, or null if the file must be downloaded. */
     Path local() {
       return LOCAL_SCHEMES.contains(source.getScheme()) && source.getPath() != null ? Path.of(source.getPath()) : null;
     }

@@ -17,7 +17,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * before each operation, and reads those that it needs again.
  */
 final class ForgetStoredFunctions extends Rule<LogicalPlan> {
-  /** How Spark marks functions that are written in SQL, and those that are a class. */
+  /** Spark gives SQL functions the source {@code sql_udf}, and functions of a class the source {@code hive}. */
   private static final Set<String> SOURCES = Set.of("sql_udf", "hive");
 
   private final SparkSession session;

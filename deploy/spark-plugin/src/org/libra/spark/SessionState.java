@@ -124,7 +124,10 @@ final class SessionState {
     return kind.equals("view") || kind.equals("function");
   }
 
-  /** An entry that a later one replaces may fail: what was made from it then differs from the lost object, and fails too. */
+  /**
+   * Restores one entry. Its error does not count if a later entry replaces it. An object that needs the failed entry
+   * differs from the lost one, so it gets an error of its own.
+   */
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     try {
       if (entry.kind().equals(SessionUploads.KIND)) {
