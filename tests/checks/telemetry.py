@@ -3,7 +3,7 @@
 
   tests/checks/telemetry.py
 
-The table is deploy/METRICS.md. The test `telemetry_stub` checks that nodes export exactly these metrics. This script
+The table is deploy/METRICS.md. The test `stub/telemetry` checks that nodes export exactly these metrics. This script
 checks that alerts and dashboard use only metrics in the table, that each metric is on the dashboard or in an alert,
 that each alert has a case in alerts_test.yml, and that all expressions are valid PromQL. Needs promtool (Debian:
 `apt-get install prometheus`).

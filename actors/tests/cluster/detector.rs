@@ -13,8 +13,8 @@ use libra_proto::registry::command::Kind;
 use libra_proto::types::NodeId;
 use tokio::time::{Instant, sleep};
 
-use crate::node::options;
-use crate::registry::FakeRegistry;
+use crate::cluster::node::options;
+use crate::cluster::registry::FakeRegistry;
 
 /// Lease length plus margin.
 const LIMIT: Duration = Duration::from_millis(1_400);

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use libra_actors::supervisor::Drained;
 
-use crate::node::Fixture;
-use crate::until;
+use crate::cluster::node::Fixture;
+use crate::cluster::until;
 
 #[tokio::test]
 async fn it_waits_until_its_sessions_are_others() {

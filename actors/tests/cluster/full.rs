@@ -3,11 +3,11 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Finish, NodeState, StatementRecord, StatementState};
 
-use crate::node::Fixture;
-use crate::registry::{change_statement, operation};
-use crate::spark::Call;
-use crate::store::Step;
-use crate::until;
+use crate::cluster::node::Fixture;
+use crate::cluster::registry::{change_statement, operation};
+use crate::cluster::spark::Call;
+use crate::cluster::store::Step;
+use crate::cluster::until;
 
 /// Node 1, which owns the session, and other nodes, which are up.
 async fn among(others: &[u64]) -> Fixture {

@@ -11,8 +11,8 @@ use libra_actors::ports::{LeasePort, RenewError};
 use libra_actors::supervisor::Node;
 use tokio::time::{Instant, sleep};
 
-use crate::node::options;
-use crate::registry::FakeRegistry;
+use crate::cluster::node::options;
+use crate::cluster::registry::FakeRegistry;
 
 /// How the leader answers.
 #[derive(Debug, Clone, Copy, PartialEq)]

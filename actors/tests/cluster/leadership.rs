@@ -7,8 +7,8 @@ use libra_actors::supervisor::Node;
 use libra_proto::registry::command::Kind;
 use tokio::time::sleep;
 
-use crate::node::options;
-use crate::registry::{FakeRegistry, STARTED_MS};
+use crate::cluster::node::options;
+use crate::cluster::registry::{FakeRegistry, STARTED_MS};
 
 /// Longer than a few rounds of the reaper. The tokio clock of these tests is paused.
 const ROUNDS: Duration = Duration::from_secs(2);

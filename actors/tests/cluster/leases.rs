@@ -9,11 +9,11 @@ use libra_actors::supervisor::Node;
 use libra_proto::registry::SessionState;
 use libra_proto::registry::command::Kind;
 
-use crate::keeper::{Leader, Port};
-use crate::node::Fixture;
-use crate::registry::operation;
-use crate::spark::Call;
-use crate::until;
+use crate::cluster::keeper::{Leader, Port};
+use crate::cluster::node::Fixture;
+use crate::cluster::registry::operation;
+use crate::cluster::spark::Call;
+use crate::cluster::until;
 
 async fn start(fixture: &Fixture) -> (Arc<Port>, Node) {
     let port = Port::new();

@@ -6,10 +6,10 @@ use libra_actors::supervisor::Node;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Finish, OpenSession, SessionState, StatementState};
 
-use crate::node::{Fixture, options};
-use crate::registry::{FakeRegistry, STARTED_MS, change_statement, operation};
-use crate::spark::Call;
-use crate::until;
+use crate::cluster::node::{Fixture, options};
+use crate::cluster::registry::{FakeRegistry, STARTED_MS, change_statement, operation};
+use crate::cluster::spark::Call;
+use crate::cluster::until;
 
 fn ends(fixture: &Fixture) -> Vec<Finish> {
     fixture.registry.proposed(|kind| match kind {

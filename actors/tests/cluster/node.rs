@@ -8,9 +8,9 @@ use libra_actors::session::{self, DefaultConf};
 use libra_actors::spark::{ClientOptions, Endpoint};
 use libra_actors::supervisor::{Node, NodeOptions, RestartPolicy};
 
-use crate::registry::FakeRegistry;
-use crate::spark::Spark;
-use crate::store::{Board, Store};
+use crate::cluster::registry::FakeRegistry;
+use crate::cluster::spark::Spark;
+use crate::cluster::store::{Board, Store};
 
 pub(crate) struct Fixture {
     pub(crate) registry: Arc<FakeRegistry>,

@@ -3,10 +3,10 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{CleanupRecord, Finish, StatementState};
 
-use crate::node::Fixture;
-use crate::registry::{change_statement, operation};
-use crate::spark::Call;
-use crate::until;
+use crate::cluster::node::Fixture;
+use crate::cluster::registry::{change_statement, operation};
+use crate::cluster::spark::Call;
+use crate::cluster::until;
 
 fn ends(fixture: &Fixture) -> Vec<Finish> {
     fixture.registry.proposed(|kind| match kind {

@@ -26,7 +26,7 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
-use crate::registry::operation;
+use crate::cluster::registry::operation;
 
 const SERVER_SIDE: &str = "driver-1";
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 #[tokio::test]
 async fn health_metrics_and_prometheus() {

@@ -3,8 +3,8 @@
 
 use http::Method;
 
-use crate::client::request;
-use crate::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::node::TestNode;
 
 struct Case {
     method: Method,

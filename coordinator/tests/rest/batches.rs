@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
-use crate::client::{Answer, request};
-use crate::credentials::{guarded, token, token_with_role};
-use crate::node::{TestNode, settings};
+use crate::rest::client::{Answer, request};
+use crate::rest::credentials::{guarded, token, token_with_role};
+use crate::rest::node::{TestNode, settings};
 
 const BATCHES: &str = "/api/v1/batches";
 const SECRET: &str = "s3cret";

@@ -8,8 +8,8 @@ use libra_rest::HttpOptions;
 use libra_service::{Caller, NewToken};
 use tokio::time::{Duration, Instant};
 
-use crate::client::{Answer, Client, request};
-use crate::node::TestNode;
+use crate::rest::client::{Answer, Client, request};
+use crate::rest::node::TestNode;
 
 const BROWSER: (&str, &str) = ("accept", "text/html,application/xhtml+xml,*/*;q=0.8");
 

@@ -4,8 +4,8 @@ use http::Method;
 use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
 
-use crate::client::request;
-use crate::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::node::TestNode;
 
 #[tokio::test]
 async fn methods_are_named_head_is_get_and_options_has_no_body() {

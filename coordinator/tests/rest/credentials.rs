@@ -26,8 +26,8 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use crate::client::{Answer, Client};
-use crate::node::TestNode;
+use crate::rest::client::{Answer, Client};
+use crate::rest::node::TestNode;
 
 /// A random change of a credential.
 #[derive(Debug, Clone)]

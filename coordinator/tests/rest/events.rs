@@ -12,8 +12,8 @@ use libra_rest::HttpOptions;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::client::request;
-use crate::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::node::TestNode;
 
 const EVENTS: &str = "/api/v1/sessions/default/statements/job-1/events";
 const LIMIT: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 

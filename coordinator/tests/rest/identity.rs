@@ -15,9 +15,9 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::client::Answer;
-use crate::credentials::{guarded, keys, token};
-use crate::node::TestNode;
+use crate::rest::client::Answer;
+use crate::rest::credentials::{guarded, keys, token};
+use crate::rest::node::TestNode;
 
 /// An issuer of JSON Web Tokens whose keys are in a file.
 struct Issuer {
@@ -145,7 +145,7 @@ async fn people_log_in_with_a_token_that_is_too_long_for_a_cookie() {
     let log_in = async |node: &TestNode| {
         let form = format!("token={long}");
         let all = &headers;
-        let request = crate::client::request(http::Method::POST, "/login", all, &form);
+        let request = crate::rest::client::request(http::Method::POST, "/login", all, &form);
         node.client.send(request).await
     };
     let ways = [Authentication::Token, Authentication::Jwt];

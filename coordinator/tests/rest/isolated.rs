@@ -4,7 +4,7 @@ use libra_service::ErrorCode;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const SESSIONS: &str = "/api/v1/sessions";
 

@@ -8,8 +8,8 @@ use libra_config::Config;
 use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
 
-use crate::client::request;
-use crate::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::node::TestNode;
 
 const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 

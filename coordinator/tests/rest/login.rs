@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
 
-use crate::client::{Answer, request};
-use crate::credentials::{guarded, keys, token};
-use crate::node::TestNode;
+use crate::rest::client::{Answer, request};
+use crate::rest::credentials::{guarded, keys, token};
+use crate::rest::node::TestNode;
 
 const HOST: &str = "libra.example:8080";
 const OWN: (&str, &str) = ("origin", "http://libra.example:8080");

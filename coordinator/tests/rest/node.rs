@@ -28,7 +28,7 @@ use prost::Message;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::Client;
+use crate::rest::client::Client;
 
 pub(crate) const ENDPOINT: &str = "sc://127.0.0.1:1";
 

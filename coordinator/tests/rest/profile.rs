@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const SENTENCE: &str = "Most of the time (8.0 s of 8.0 s) went into joining `a<b>` on `k`.";
 

@@ -3,7 +3,7 @@
 use arrow_ipc::reader::StreamReader;
 use serde_json::json;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const RESULT: &str = "/api/v1/sessions/default/statements/job-1/result";
 const ARROW: &str = "application/vnd.apache.arrow.stream";

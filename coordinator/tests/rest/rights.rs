@@ -5,9 +5,9 @@ use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
 use serde_json::{Value, json};
 
-use crate::client::request;
-use crate::credentials::{guarded, token, token_with_role};
-use crate::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::credentials::{guarded, token, token_with_role};
+use crate::rest::node::TestNode;
 
 const RIGHTS: &str = "/api/v1/rights";
 

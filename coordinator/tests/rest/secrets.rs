@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const SECRET: &str = "hunter2";
 

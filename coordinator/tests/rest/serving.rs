@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 struct Served {
     node: TestNode,

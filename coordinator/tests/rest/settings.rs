@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 const SETTINGS: &str = "/api/v1/settings";
 

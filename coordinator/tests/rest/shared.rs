@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::node::TestNode;
+use crate::rest::node::TestNode;
 
 #[tokio::test]
 async fn a_statement_goes_all_its_way() {
@@ -171,7 +171,7 @@ async fn lists_go_from_the_newest_and_filter() {
         client.submit("SELECT 1").await;
     }
     node.succeed_with(1, &[(&[1], &[None])]).await;
-    let ids = |answer: &crate::client::Answer| -> Vec<String> {
+    let ids = |answer: &crate::rest::client::Answer| -> Vec<String> {
         let statements = answer.json["statements"].as_array().unwrap();
         statements
             .iter()

@@ -9,9 +9,9 @@ use libra_service::{Caller, NewToken};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::client::{Answer, request};
-use crate::credentials::{guarded, token};
-use crate::node::TestNode;
+use crate::rest::client::{Answer, request};
+use crate::rest::credentials::{guarded, token};
+use crate::rest::node::TestNode;
 
 const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 

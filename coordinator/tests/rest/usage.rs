@@ -7,8 +7,8 @@ use libra_proto::registry::{
 use libra_rest::HttpOptions;
 use serde_json::json;
 
-use crate::credentials::{guarded, token};
-use crate::node::TestNode;
+use crate::rest::credentials::{guarded, token};
+use crate::rest::node::TestNode;
 
 const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 

@@ -1,5 +1,5 @@
 //! Splits Spark's SQL into tokens, as far as needed to find out where a statement ends and what it does. Follows
-//! `SqlBaseLexer.g4` of Spark 4.3. The tests in `tests/tests/real_sql` compare the results with Spark's own parser.
+//! `SqlBaseLexer.g4` of Spark 4.3. The tests in `tests/tests/real/sql.rs` compare the results with Spark's own parser.
 
 mod blocks;
 mod effects;

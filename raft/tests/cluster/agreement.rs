@@ -5,7 +5,7 @@ use libra_proto::types::NodeId;
 use libra_raft::{Outcome, ProposeError, ReadError};
 use std::time::Duration;
 
-use crate::support::{Cut, Group, large_text, named, pools, put_pool};
+use crate::cluster::support::{Cut, Group, large_text, named, pools, put_pool};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_takes_a_command_everyone_can_read_it() {
@@ -106,7 +106,7 @@ async fn a_node_without_a_quorum_refuses_in_time_and_serves_again() {
             while handle.read_index().await.is_err() {}
             while handle.propose(put_pool(2)).await.is_err() {}
         };
-        tokio::time::timeout(crate::support::LIMIT, again)
+        tokio::time::timeout(crate::cluster::support::LIMIT, again)
             .await
             .unwrap();
         assert!(pools(&handle).contains("p-2"));
@@ -125,7 +125,10 @@ async fn status_tells_who_is_in_the_group() {
     assert_eq!(ids, [1, 2, 3]);
     for member in &status.members {
         assert!(member.voter && !member.store_uuid.is_empty(), "{member:?}");
-        assert_eq!(member.address, crate::support::address(member.node_id.0));
+        assert_eq!(
+            member.address,
+            crate::cluster::support::address(member.node_id.0)
+        );
         assert!(member.lag.is_some(), "{member:?}");
     }
     let status = group.handle(group.follower().await).status();
@@ -142,7 +145,7 @@ async fn without_the_read_index_an_old_state_is_told_as_a_new_one() {
     let group = Group::formed(3).await;
     let (old, other) = (group.leader().await, group.follower().await);
     group.net.isolate(old, Cut::BlackHole);
-    crate::support::until("another leads", || {
+    crate::cluster::support::until("another leads", || {
         let mut others = (1..=3).filter(|id| *id != old);
         others.any(|id| group.handle(id).leadership().borrow().is_some())
     })

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use libra_raft::SnapshotPolicy;
 
-use crate::support::{Group, named, pools, put_pool, until};
+use crate::cluster::support::{Group, named, pools, put_pool, until};
 
 async fn propose(group: &Group, node: u64, numbers: std::ops::Range<u64>) {
     let handle = group.handle(node);

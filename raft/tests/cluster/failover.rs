@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use libra_proto::types::NodeId;
 
-use crate::support::{Cut, Group, Load, pools, put_pool, until};
+use crate::cluster::support::{Cut, Group, Load, pools, put_pool, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_loses_nothing_that_was_acknowledged() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use libra_raft::{FormError, Formation};
 
-use crate::support::{Cut, Group, LIMIT, named, pools, put_pool, until};
+use crate::cluster::support::{Cut, Group, LIMIT, named, pools, put_pool, until};
 
 /// A small random generator with a seed, so that runs can be repeated.
 struct Seed(u64);

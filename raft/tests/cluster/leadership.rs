@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_proto::types::NodeId;
 use libra_raft::{Outcome, ProposeError};
 
-use crate::support::{Cut, Group, pools, put_pool, until};
+use crate::cluster::support::{Cut, Group, pools, put_pool, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_lost_with_the_quorum() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_proto::types::NodeId;
 use libra_raft::{ChangeError, FormError, Formation, Role};
 
-use crate::support::{Group, LIMIT, Load, address, named, pools, put_pool, until};
+use crate::cluster::support::{Group, LIMIT, Load, address, named, pools, put_pool, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fourth_comes_and_the_first_goes_under_load() {

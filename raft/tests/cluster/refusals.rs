@@ -9,7 +9,7 @@ use libra_raft::{FormError, Node, StartError};
 use prost::Message;
 use tonic::Code;
 
-use crate::support::{Group, LIMIT, address, peers, pools, put_pool, until};
+use crate::cluster::support::{Group, LIMIT, address, peers, pools, put_pool, until};
 
 /// Waits until a new node is refused, and returns the reason.
 async fn refused(node: &Node) -> String {
@@ -60,7 +60,9 @@ async fn an_id_that_another_node_has() {
     options.data_dir = group.dir(72);
     options.peers = peers([1, 3]);
     options.peers.insert(NodeId(2), address(8));
-    let second = crate::support::run(&group.net, options).await.unwrap();
+    let second = crate::cluster::support::run(&group.net, options)
+        .await
+        .unwrap();
     let reason = refused(&second.node).await;
     assert!(
         reason.contains("id 2 is already used by the node at `node-2:1`"),

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use libra_raft::Handle;
 
-use crate::support::{put_pool, start};
+use crate::node::support::{put_pool, start};
 
 /// Proposes `total` commands from several tasks, and returns the time that it took.
 async fn propose_from(handle: &Handle, proposers: u64, first: u64, total: u64) -> Duration {

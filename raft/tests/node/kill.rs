@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::{named, pool_name, pools, put_pool, start};
+use crate::node::support::{named, pool_name, pools, put_pool, start};
 
 const DIR: &str = "LIBRA_TEST_KILL_DIR";
 const ROUNDS: usize = 5;
@@ -35,7 +35,12 @@ async fn child() {
 /// Runs the child until it has printed `enough` numbers, kills it, and returns all that it printed.
 fn run_and_kill(dir: &Path, enough: usize) -> Vec<u64> {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "kill::child", "--nocapture", "--test-threads=1"])
+        .args([
+            "--exact",
+            "node::kill::child",
+            "--nocapture",
+            "--test-threads=1",
+        ])
         .env(DIR, dir)
         .stdout(Stdio::piped())
         .spawn()

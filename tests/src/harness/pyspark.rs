@@ -54,7 +54,7 @@ pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result
     Ok(())
 }
 
-/// The tokens for `users.py` of `real_rights`, as JSON.
+/// The tokens for `users.py` of `real/rights`, as JSON.
 ///
 /// # Errors
 /// See [`create_token`].

@@ -1,6 +1,6 @@
 //! Fuzz targets: one for each parser of external input. [`TARGETS`] lists them.
 //!
-//! `tests/whitebox/tests/fuzz.rs` runs each target for a limited time on stable Rust, with random
+//! `tests/whitebox/tests/inside/fuzz.rs` runs each target for a limited time on stable Rust, with random
 //! mutations ([`mutate`]) of the valid inputs in [`seeds`]. `tests/fuzz` runs them with libFuzzer,
 //! which is guided by coverage: see its README.
 //!

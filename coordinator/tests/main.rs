@@ -1,0 +1,4 @@
+//! Tests of one coordinator in the process of the test.
+
+mod rest;
+mod types;

@@ -1,0 +1,4 @@
+//! Tests of one node and of groups of nodes.
+
+mod cluster;
+mod node;

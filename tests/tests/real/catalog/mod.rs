@@ -1,0 +1,129 @@
+//! Two Spark servers that have the same tables.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use libra_tests::harness::{Api, Marker, SparkBuilder, State, Submit, run_users, until};
+use libra_tests::writes::{Options, Places, Setup, run};
+use tempfile::TempDir;
+
+const TIME_LIMIT: Duration = Duration::from_secs(90);
+/// How soon tables work again after their metastore is back.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
+const TWO_SERVERS: Setup = Setup {
+    spark_servers: 2,
+    coordinators: 1,
+    has_application: false,
+    has_plugin: true,
+};
+
+#[tokio::test]
+async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
+    let classes = compile_file_system()?;
+    let mut places = Places::start_with(TWO_SERVERS, |it| on_file_system(it, &classes)).await?;
+    let report = run(&places, Options::SHORT).await;
+    assert!(report.is_clean(), "{report}");
+    run_cases(&places, "all").await?;
+    tables_work_again_when_the_metastore_is_back(&mut places).await?;
+    a_table_is_created_after_spark_died_while_creating_it(&mut places).await
+}
+
+#[tokio::test]
+async fn long_real_tables_are_right_if_not_all_writers_use_the_plug_in() -> Result<()> {
+    let classes = compile_file_system()?;
+    let configure =
+        |it| on_file_system(it, &classes).conf("spark.libra.allWritersUsePlugin", "false");
+    run_cases(&Places::start_with(TWO_SERVERS, configure).await?, "all").await
+}
+
+/// Shows that the cases of one writer expect what plain Spark does.
+#[tokio::test]
+async fn long_real_plain_spark_writes_the_same_rows_and_folders() -> Result<()> {
+    let setup = Setup {
+        spark_servers: 1,
+        has_plugin: false,
+        ..TWO_SERVERS
+    };
+    let classes = compile_file_system()?;
+    let places = Places::start_with(setup, |it| on_file_system(it, &classes)).await?;
+    run_cases(&places, "as_in_plain_spark").await
+}
+
+fn compile_file_system() -> Result<TempDir> {
+    let classes = tempfile::tempdir()?;
+    let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/catalog");
+    let compiled = Command::new("javac")
+        .args(["--release", "17", "-proc:none", "-cp"])
+        .arg(format!("{home}/jars/*"))
+        .arg("-d")
+        .args([classes.path(), &folder.join("SlowFileSystem.java")])
+        .status()?;
+    ensure!(compiled.success(), "javac ended with {compiled}");
+    Ok(classes)
+}
+
+fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBuilder {
+    spark
+        .class_path(classes.path())
+        .conf("spark.hadoop.fs.file.impl", "SlowFileSystem")
+}
+
+/// Runs a group of the cases in `tables.py`.
+async fn run_cases(places: &Places, group: &str) -> Result<()> {
+    let last = places.all.last().context("no Spark server")?;
+    let other = format!("127.0.0.1:{}", last.cluster.node(1)?.connect());
+    let first = places.all[0].cluster.node(1)?;
+    run_users("real/catalog/tables.py", first, &[&other, group]).await
+}
+
+async fn a_table_is_created_after_spark_died_while_creating_it(places: &mut Places) -> Result<()> {
+    let [one, other] = [0, 1].map(|place: usize| places.all[place].cluster.any().cloned());
+    let (one, other) = (one?, other?);
+    let create = |query: &str| format!("CREATE TABLE repeated USING parquet AS {query}");
+    let marker = Marker::new();
+    let first = Submit::sql(create(&marker.sleeping(600_000)));
+    one.submit("default", &first).await?;
+    let spark = &mut places.servers[0];
+    spark.rest()?.until_running(marker, TIME_LIMIT).await?;
+    spark.kill()?;
+
+    run_sql(&other, &create("SELECT 7 AS id")).await?;
+
+    let check = "SELECT assert_true(collect_list(id) = array(7)) FROM repeated";
+    run_sql(&other, check).await
+}
+
+async fn tables_work_again_when_the_metastore_is_back(places: &mut Places) -> Result<()> {
+    let [one, other] = [0, 1].map(|place: usize| places.all[place].cluster.any().cloned());
+    let (one, other) = (one?, other?);
+    run_sql(&one, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
+    run_sql(&one, "CREATE SCHEMA dropped").await?;
+    run_sql(&other, "DROP SCHEMA dropped").await?;
+    places.metastore.kill()?;
+    let lost = ended(&other, "SELECT * FROM kept").await?;
+    assert_eq!(lost.0, State::Failed, "{lost:?}");
+    run_sql(&other, "SELECT 1").await?;
+    places.metastore.restart().await?;
+    until("the table to work again", RECOVERY_LIMIT, || async {
+        let (state, _) = ended(&other, "SELECT * FROM kept").await?;
+        Ok(state == State::Succeeded)
+    })
+    .await
+}
+
+/// Runs a statement. Returns its state and its error.
+async fn ended(api: &Api, sql: &str) -> Result<(State, String)> {
+    let job = api.submit("default", &Submit::sql(sql)).await?.job_id;
+    let statement = api.ended(&job, TIME_LIMIT).await?;
+    let error = statement.error.map(|error| error.message);
+    Ok((statement.state, error.unwrap_or_default()))
+}
+
+async fn run_sql(api: &Api, sql: &str) -> Result<()> {
+    let (state, error) = ended(api, sql).await?;
+    ensure!(state == State::Succeeded, "`{sql}`: {error}");
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! Users go on working when their Spark server is killed: on another server, and on the same one after its restart.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures::future::try_join;
+use libra_tests::harness::{GroupProcess, Libra, SparkServer, libra, pyspark, until, until_some};
+use serde_json::Value;
+
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+const SCRIPT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/real/lost_server/notebook.py"
+);
+
+#[tokio::test]
+async fn real_sessions_outlive_their_spark_servers() -> Result<()> {
+    kill_servers(2, Duration::ZERO).await
+}
+
+#[tokio::test]
+async fn long_real_sessions_outlive_ten_spark_servers() -> Result<()> {
+    kill_servers(10, Duration::ZERO).await
+}
+
+#[tokio::test]
+async fn long_real_a_query_runs_again_when_the_only_server_is_back_after_minutes() -> Result<()> {
+    kill_servers(2, Duration::from_secs(210)).await
+}
+
+/// First drains the server that has the users' sessions, while they run statements. Then kills their server, again and
+/// again. The last time there is no other one, so it starts again after the time `away`.
+#[expect(clippy::print_stdout, reason = "the users print how long they wait")]
+async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    // The rows that clients upload are kept beside the tables.
+    let tables = folder.path().join("tables").display().to_string();
+    let spark = || {
+        let spark = SparkServer::builder().with_plugin().runs_python();
+        let spark = spark.conf("spark.sql.warehouse.dir", &tables);
+        // Clients then reattach to their queries before the kill, as they do to all that take more than two minutes.
+        let stream_time = "spark.connect.execute.reattachable.senderMaxStreamDuration";
+        spark.conf(stream_time, "1s").start()
+    };
+    let (mut used, mut other) = try_join(spark(), spark()).await?;
+    let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 4);
+    let node = node.start().await?;
+
+    let mut command = pyspark()?;
+    command.args([SCRIPT, node.api.base()]);
+    command.args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")));
+    command
+        .arg(folder.path())
+        .arg(losses.to_string())
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
+    until_printed(&mut users, "busy", 1).await?;
+
+    let (admin, endpoint) = (format!("127.0.0.1:{}", node.grpc()), other.endpoint());
+    let endpoints = async |command, name| {
+        let output = libra(&["admin", "--endpoint", &admin, "endpoints", command, name]).await?;
+        output.expect(0).map(drop)
+    };
+    let drained = used.endpoint();
+    endpoints("add", &endpoint).await?;
+    endpoints("drain", &drained).await?;
+    until_printed(&mut users, "ready", 1).await?;
+    endpoints("undrain", &drained).await?;
+    std::mem::swap(&mut used, &mut other);
+    for loss in 1..=losses {
+        if loss < losses {
+            until_up(&node, &other.endpoint()).await?;
+            used.kill()?;
+        } else {
+            used.kill()?;
+            tokio::time::sleep(away).await;
+            used.restart().await?;
+        }
+        std::fs::write(folder.path().join(loss.to_string()), "")?;
+        if loss + 1 < losses {
+            used.restart().await?;
+        }
+        until_printed(&mut users, "right", loss).await?;
+        if loss < losses {
+            until_printed(&mut users, "ready", loss + 1).await?;
+            std::mem::swap(&mut used, &mut other);
+        }
+    }
+    print!("{}", users.printed()?);
+    Ok(())
+}
+
+async fn until_up(node: &Libra, endpoint: &str) -> Result<()> {
+    until("the other server to be known", TIME_LIMIT, || async {
+        let health: Value = node.api.get("/actuator/health").await?.json(&[200, 503])?;
+        Ok(health["components"]["spark"]["details"][endpoint] == "UP")
+    })
+    .await
+}
+
+/// Waits until the users have printed a line this many times.
+async fn until_printed(users: &mut GroupProcess, line: &str, times: usize) -> Result<()> {
+    until_some(&format!("users to print `{line}`"), TIME_LIMIT, || {
+        let printed = users.printed();
+        let ended = users.exited();
+        async move {
+            let printed = printed?;
+            if printed.lines().filter(|it| *it == line).count() >= times {
+                return Ok(Some(()));
+            }
+            ensure!(ended?.is_none(), "{printed}");
+            Ok(None)
+        }
+    })
+    .await
+}

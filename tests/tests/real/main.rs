@@ -1,0 +1,22 @@
+//! Tests of coordinators as processes, on real Spark. `tests/run` installs and starts what they need.
+
+mod applications;
+mod batches;
+mod browser;
+mod catalog;
+mod connect;
+mod exactly_once;
+mod failover;
+mod iceberg;
+mod isolated;
+mod livy;
+mod lost_server;
+mod pools;
+mod profile;
+mod proto_descriptors;
+mod rights;
+mod runaways;
+mod skeleton;
+mod spark_conformance;
+mod sql;
+mod usage;

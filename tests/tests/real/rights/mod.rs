@@ -1,0 +1,119 @@
+//! Rights on tables, checked inside a real Spark.
+
+use anyhow::{Context, Result, ensure};
+use libra_tests::harness::{
+    Libra, LibraBuilder, SparkServer, Submit, libra, run_users, tokens_of_users, until_some,
+};
+use libra_tests::scene::TIME_LIMIT;
+
+const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+
+/// Runs a script of this folder on a Spark of its own, because the rights hold for the whole server.
+async fn check(script: &str, arguments: &[&str]) -> Result<()> {
+    let spark = start_spark().await?;
+    run_with_rights(Libra::on(&spark.endpoint()), script, arguments).await?;
+    Ok(())
+}
+
+async fn start_spark() -> Result<SparkServer> {
+    SparkServer::builder()
+        .with_plugin()
+        .runs_python()
+        .start()
+        .await
+}
+
+fn with_logins(node: LibraBuilder) -> LibraBuilder {
+    node.set("libra.security.authentication", "token")
+        .set("libra.security.roles.admin.users", "admins")
+        .set("libra.bootstrap-token", ADMIN_TOKEN)
+}
+
+/// Returns the node, and the tokens of the script's users.
+async fn run_with_rights(
+    node: LibraBuilder,
+    script: &str,
+    arguments: &[&str],
+) -> Result<(Libra, String)> {
+    let node = with_logins(node).set("libra.rights", "on").start().await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    run_users(script, &node, &[&[tokens.as_str()], arguments].concat()).await?;
+    Ok((node, tokens))
+}
+
+/// Runs `libra admin`, and returns what it prints, on one line.
+async fn admin(node: &Libra, line: &str) -> Result<String> {
+    let token = tempfile::NamedTempFile::new()?;
+    std::fs::write(&token, ADMIN_TOKEN)?;
+    let (port, token) = (node.grpc(), token.path().display());
+    let line = format!("admin --endpoint 127.0.0.1:{port} --token-file {token} {line}");
+    let ended = libra(&line.split(' ').collect::<Vec<_>>()).await?;
+    let said = format!("{} {}", ended.out, ended.err);
+    Ok(said.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[tokio::test]
+async fn real_each_kind_of_statement_needs_its_right() -> Result<()> {
+    check("real/rights/kinds.py", &["spark"]).await
+}
+
+#[tokio::test]
+async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> {
+    let spark = start_spark().await?;
+    let old = Libra::on(&spark.endpoint());
+    let (old, tokens) = run_with_rights(old, "real/rights/ports.py", &["5"]).await?;
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("backup").display().to_string();
+    let said = admin(&old, &format!("backup {file}")).await?;
+    ensure!(said.contains("5 tokens"), "{said}");
+    drop(old);
+
+    let new = with_logins(Libra::on(&spark.endpoint())).start().await?;
+    // The bootstrap token counts a moment after the start.
+    until_some("the restore", TIME_LIMIT, || async {
+        let said = admin(&new, &format!("restore {file} --yes")).await?;
+        println!("{said}");
+        Ok(said.contains("Restored").then_some(()))
+    })
+    .await?;
+    run_users("real/rights/restored.py", &new, &[&tokens]).await
+}
+
+#[tokio::test]
+async fn long_real_rights_hold_for_200_revocations_and_2000_reported_statements() -> Result<()> {
+    check("real/rights/ports.py", &["200"]).await
+}
+
+#[tokio::test]
+async fn long_real_rights_hold_in_applications_of_sessions() -> Result<()> {
+    let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
+    let node = Libra::on("sc://127.0.0.1:1")
+        .set("libra.session.mode", "ISOLATED")
+        .set("spark.launch.master", "local[2]")
+        .set("spark.launch.spark-home", home)
+        .set("spark.launch.standby", 0)
+        .env("SPARK_LOCAL_IP", "127.0.0.1");
+    run_with_rights(node, "real/rights/application.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Result<()> {
+    const WHY: &str = "built for another release";
+    let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run long`")?;
+    let spark = SparkServer::builder().with_plugin();
+    let spark = spark.start_in(home.into()).await?;
+    let node = Libra::on(&spark.endpoint()).start().await?;
+    let error = until_some("the session to say why", 3 * TIME_LIMIT, || async {
+        Ok(node.api.session("default").await?.error)
+    });
+    let error = error.await?;
+    ensure!(error.message.contains(WHY), "{error:?}");
+    let select = Submit::sql("SELECT 1");
+    let refusal = node.api.try_submit("default", &select, 0).await?;
+    ensure!(refusal.problem(409)?.detail.contains(WHY), "{refusal:?}");
+    let said = admin(&node, "doctor").await?;
+    println!("{said}");
+    ensure!(said.contains(WHY) && said.contains("build.sh"), "{said}");
+    Ok(())
+}

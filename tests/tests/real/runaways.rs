@@ -1,0 +1,92 @@
+//! Cancelled statements whose tasks ignore the interrupt, on a real Standalone cluster.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use libra_tests::harness::{
+    Libra, Marker, SparkServer, Standalone, State, Submit, WaitReason, until,
+};
+
+/// Spark's generated code checks for an interrupt once in a thousand rows. Here that takes minutes.
+const JOIN: &str = "SELECT /*+ BROADCAST(b) */ count(*) FROM range(0, 3000, 1, 3) AS a \
+                    JOIN range(0, 100000, 1, 1) AS b ON sha2(concat(a.id, '-', b.id), 512) = 'x'";
+/// The pool of the join.
+const POOL: &str = "low-priority";
+/// Without the task reaper, others wait as long as the join runs.
+const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+/// Long enough to be hit by the end of its executor.
+const LONG_MS: u64 = 15_000;
+const TIME_LIMIT: Duration = Duration::from_secs(120);
+
+/// The settings of our image that are about tasks and executors.
+fn shipped_settings() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let file = include_str!("../../../deploy/spark/spark-defaults.conf");
+    let settings = file.lines().filter_map(|line| line.split_once(' '));
+    let settings = settings.map(|(key, value)| (key, value.trim()));
+    settings.filter(|(key, _)| {
+        let prefixes = ["spark.task.", "spark.stage.", "spark.executor."];
+        prefixes.iter().any(|prefix| key.starts_with(prefix))
+    })
+}
+
+fn of(user: &str, submit: Submit) -> Submit {
+    Submit {
+        user: Some(user.to_owned()),
+        ..submit
+    }
+}
+
+/// Ann cancels the join, Bob waits for its cores, and Cleo's statement runs in the same executors.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
+    let cluster = Standalone::start(4, 2).await?;
+    let spark = SparkServer::builder()
+        .master(&cluster.master())
+        .with_plugin()
+        .conf("spark.cores.max", "4")
+        .conf("spark.executor.cores", "2")
+        .conf("spark.executor.memory", "512m");
+    let spark = shipped_settings().fold(spark, |spark, (key, value)| spark.conf(key, value));
+    let spark = spark.start().await?;
+    let rest = spark.rest()?;
+    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let api = &libra.api;
+
+    let anns = of("ann", Submit::sql(JOIN).pool(POOL));
+    let anns = api.submit("default", &anns).await?;
+    until("the join to take three cores", TIME_LIMIT, || async {
+        Ok(rest.running_tasks(POOL).await? == 3)
+    })
+    .await?;
+    let long = Marker::new();
+    let cleos = of("cleo", Submit::sql(long.sleeping(LONG_MS)));
+    let cleos = api.submit("default", &cleos).await?;
+    rest.until_running(long, TIME_LIMIT).await?;
+    // He asks before the join is cancelled: its executors end only seconds later.
+    let bobs = Submit::sql("SELECT count(*) FROM range(1000)");
+    let bobs = api.submit("default", &of("bob", bobs)).await?;
+
+    let begun = Instant::now();
+    api.cancel("default", &anns.job_id).await?;
+    until("Bob to read what he waits for", ANSWER_WITHIN, || async {
+        let waiting_for = api.statement(&bobs.job_id).await?.waiting_for;
+        Ok(waiting_for.is_some_and(|it| {
+            it.reason == WaitReason::SparkBusy && it.job_ids == [anns.job_id.as_str()]
+        }))
+    })
+    .await?;
+    let cancelled = api.ended(&anns.job_id, TIME_LIMIT).await?;
+    assert_eq!(cancelled.state, State::Cancelled);
+    let counted = api.ended(&bobs.job_id, TIME_LIMIT).await?;
+    let took = begun.elapsed();
+    assert_eq!(counted.state, State::Succeeded, "{:?}", counted.error);
+    ensure!(took < ANSWER_WITHIN, "Bob has waited for {took:?}");
+
+    let slept = api.ended(&cleos.job_id, TIME_LIMIT).await?;
+    assert_eq!(slept.state, State::Succeeded, "{:?}", slept.error);
+    until("Ann's slot to be free", TIME_LIMIT, || async {
+        Ok(api.statement(&anns.job_id).await?.spark_busy.is_none())
+    })
+    .await
+    .context("its tasks are gone")
+}

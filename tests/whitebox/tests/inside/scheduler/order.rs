@@ -1,0 +1,113 @@
+//! 10 000 queued statements start in the same order, whether the scheduler was restarted or not.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_actors::fair::model::Order;
+use libra_actors::fair::queue::Queue;
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{PoolRecord, SchedulingMode, applied};
+use libra_proto::types::{JobId, QueueId};
+use libra_whitebox::sandbox::{MemoryRegistry, finish, open_session, pool, submit};
+
+use crate::scheduler::{ENDPOINT, registry, scheduler, until};
+
+const QUEUED: usize = 10_000;
+const STARTS: usize = 200;
+
+fn backlog() -> Arc<MemoryRegistry> {
+    let fifo = PoolRecord {
+        scheduling_mode: SchedulingMode::Fifo.into(),
+        ..pool("batch", 1, 0)
+    };
+    let registry = registry(4, &[fifo, pool("default", 2, 1)]);
+    for command in open_session("t", ENDPOINT) {
+        registry.apply(command);
+    }
+    for n in 0..QUEUED {
+        let session = ["s", "t"][n / 3 % 2];
+        let user = ["ann", "bob", "cem"][(n / 7).min(n % 5) % 3];
+        registry.apply(submit(session, user, ["batch", "default"][n % 2]));
+    }
+    registry
+}
+
+/// Ends the running statements one by one, and returns the jobs in the order of their start.
+async fn starts(registry: &Arc<MemoryRegistry>, restart_every: usize) -> Vec<u64> {
+    let mut drill = Some(scheduler(registry).await);
+    let mut running: Vec<u64> = vec![1, 2, 3, 4];
+    let mut started = Vec::new();
+    drop(registry.journal());
+    while started.len() < STARTS {
+        if restart_every != 0 && started.len() % restart_every == 0 {
+            drill.take().unwrap().stop(Duration::from_secs(5)).await;
+            drill = Some(scheduler(registry).await);
+        }
+        registry.apply(finish(running.remove(0), true, false));
+        let before = running.len();
+        until("the next one starts", || {
+            for committed in registry.journal() {
+                if let (Kind::StartStatements(_), Some(applied::Result::Jobs(batch))) =
+                    (committed.kind, committed.applied.result)
+                {
+                    running.extend(&batch.jobs);
+                }
+            }
+            running.len() > before
+        })
+        .await;
+        started.extend(&running[before..]);
+    }
+    started
+}
+
+#[tokio::test]
+async fn ten_thousand_keep_their_order_over_restarts() {
+    let straight = starts(&backlog(), 0).await;
+    let restarted = starts(&backlog(), 10).await;
+    assert_eq!(straight, restarted);
+    let mut distinct = straight.clone();
+    distinct.sort_unstable();
+    distinct.dedup();
+    assert_eq!(distinct.len(), straight.len(), "none twice");
+}
+
+/// `waitingFor.ahead` and the scheduler are computed by different code, but must agree.
+#[test]
+fn statements_start_in_the_order_that_users_see() {
+    let fifo = PoolRecord {
+        scheduling_mode: SchedulingMode::Fifo.into(),
+        ..pool("batch", 1, 0)
+    };
+    let registry = registry(1, &[fifo, pool("default", 2, 1), pool("other", 1, 0)]);
+    let [create, open] = open_session("t", ENDPOINT);
+    registry.apply(create);
+    registry.apply(submit("s", "ann", "other"));
+    for n in 0..300 {
+        let session = ["s", "t"][n / 3 % 2];
+        let user = ["ann", "bob", "cem"][(n / 7).min(n % 5) % 3];
+        registry.apply(submit(session, user, ["batch", "default"][n * n % 7 % 2]));
+    }
+    for open in [None, Some(open)] {
+        open.map(|open| registry.apply(open));
+        for (pool, order) in [("batch", Order::Fifo), ("default", Order::Fair)] {
+            let (shown, starts) = registry.view(|registry| {
+                let all: Vec<_> = registry.statements_before(None, None).collect();
+                let of_pool = all.iter().filter(|statement| statement.pool == pool);
+                let waiting = registry.waiting(of_pool.map(|statement| &***statement));
+                let mut shown: Vec<(u64, JobId)> =
+                    waiting.iter().map(|(job, it)| (it.ahead, *job)).collect();
+                shown.sort_unstable();
+                let place = QueueId {
+                    endpoint: ENDPOINT.to_owned(),
+                    pool: pool.to_owned(),
+                };
+                (shown, Queue::of(&registry.backlog(&place)).head(order, 300))
+            });
+            assert!(starts.len() > 30, "{pool}: {}", starts.len());
+            for (ahead, candidate) in starts.iter().enumerate() {
+                assert_eq!(shown[ahead], (ahead as u64, candidate.job), "{pool}");
+            }
+        }
+    }
+}

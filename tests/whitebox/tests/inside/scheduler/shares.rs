@@ -1,0 +1,112 @@
+//! Four full pools on 12 slots get their shares within one slot, also after a restart of the
+//! scheduler and a change of weight. Time is simulated by the runtime, so the test does not wait.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_proto::registry::PoolRecord;
+use libra_whitebox::sandbox::{MemoryRegistry, PretendSpark, pool, put_pool, submit};
+
+use crate::scheduler::dice::Dice;
+use crate::scheduler::{ENDPOINT, registry, scheduler};
+
+const SLOTS: u32 = 12;
+const STATEMENT_DURATION: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+const NAMES: [&str; 4] = ["alpha", "beta", "gamma", "omega"];
+
+#[tokio::test(start_paused = true)]
+async fn shares_hold_for_random_sets_of_pools() {
+    let mut dice = Dice(4);
+    let mut proportional = 0;
+    for set in 0..8 {
+        let mut pools = NAMES.map(|name| pool(name, dice.from(1, 5), dice.from(0, 4)));
+        let registry = registry(SLOTS, &pools);
+        for (n, pool) in std::iter::repeat_n(pools.clone(), 500)
+            .flatten()
+            .enumerate()
+        {
+            registry.apply(submit("s", &format!("user-{}", n % 3), &pool.name));
+        }
+        let _spark = PretendSpark::start(&registry, STATEMENT_DURATION);
+        let drill = scheduler(&registry).await;
+        proportional += check(&registry, &pools, &format!("set {set}")).await;
+
+        drill.stop(Duration::from_secs(5)).await;
+        let _drill = scheduler(&registry).await;
+        proportional += check(&registry, &pools, &format!("set {set} after a restart")).await;
+
+        pools[3].weight += dice.from(1, 4);
+        registry.apply(put_pool(pools[3].clone()));
+        proportional += check(&registry, &pools, &format!("set {set} after PUT")).await;
+    }
+    // Spark gives every pool one slot before any pool gets a second one. With some sets, this
+    // differs by more than one slot from the shares by weight.
+    assert!(proportional >= 21, "{proportional} of 24 are proportional");
+}
+
+/// Waits for the time of one statement, samples the next ten, and checks the shares. Returns 1 if
+/// the shares also match the exact proportions.
+async fn check(registry: &Arc<MemoryRegistry>, pools: &[PoolRecord; 4], what: &str) -> u32 {
+    tokio::time::sleep(STATEMENT_DURATION + SAMPLE_INTERVAL / 2).await;
+    let samples =
+        10 * u32::try_from(STATEMENT_DURATION.as_millis() / SAMPLE_INTERVAL.as_millis()).unwrap();
+    let mut sums = [0_u32; 4];
+    for _ in 0..samples {
+        let demand = registry.view(|registry| registry.demand(ENDPOINT));
+        for (sum, name) in sums.iter_mut().zip(NAMES) {
+            let found = demand.pools.iter().find(|pool| pool.name == name).unwrap();
+            assert!(found.eligible > 0, "{what}: {name} ran dry");
+            *sum += found.running;
+        }
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+    }
+    let average = sums.map(|sum| f64::from(sum) / f64::from(samples));
+    let max_difference = |share: [f64; 4]| {
+        let max_difference = average.iter().zip(share).map(|(a, b)| (a - b).abs());
+        max_difference.fold(0.0, f64::max)
+    };
+    let spark = spark_shares(pools);
+    assert!(
+        max_difference(spark) <= 1.0,
+        "{what}: {average:?}, {spark:?} of {pools:?}"
+    );
+    u32::from(max_difference(exact_shares(pools)) <= 1.0)
+}
+
+/// Slots of each pool if Spark's own comparator assigns them one by one.
+fn spark_shares(pools: &[PoolRecord; 4]) -> [f64; 4] {
+    let mut running = [0.0_f64; 4];
+    for _ in 0..SLOTS {
+        let key = |n: usize| {
+            let (weight, min_share) = (f64::from(pools[n].weight), f64::from(pools[n].min_share));
+            let needy = running[n] < min_share;
+            let ratio = running[n] / if needy { min_share.max(1.0) } else { weight };
+            (!needy, ratio)
+        };
+        let first = (0..4).min_by(|a, b| key(*a).partial_cmp(&key(*b)).unwrap());
+        running[first.unwrap()] += 1.0;
+    }
+    running
+}
+
+/// Exact share of each pool if slots could be split: its minShare, and the rest by weight.
+fn exact_shares(pools: &[PoolRecord; 4]) -> [f64; 4] {
+    let min: [f64; 4] = std::array::from_fn(|n| f64::from(pools[n].min_share));
+    let (total, slots) = (min.iter().sum::<f64>(), f64::from(SLOTS));
+    if total >= slots {
+        return min.map(|min| min * slots / total);
+    }
+    let at = |level: f64| std::array::from_fn(|n| min[n].max(level * f64::from(pools[n].weight)));
+    let (mut low, mut high) = (0.0, slots);
+    for _ in 0..60 {
+        let middle = f64::midpoint(low, high);
+        let shares: [f64; 4] = at(middle);
+        if shares.iter().sum::<f64>() > slots {
+            high = middle;
+        } else {
+            low = middle;
+        }
+    }
+    at(low)
+}
