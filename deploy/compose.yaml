@@ -87,7 +87,7 @@ services:
     ports: ["127.0.0.1:${LIBRA_SPARK_UI_PORT:-4040}:4040"]
     command:
       - --conf=spark.hadoop.hive.metastore.uris=thrift://metastore:9083
-      # Nothing else writes these tables (deploy/spark-plugin/README.md).
+      # Nothing else writes these tables (coordinator/spark-plugin/README.md).
       - --conf=spark.libra.allWritersUsePlugin=true
       - spark-internal
 

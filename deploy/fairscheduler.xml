@@ -2,7 +2,7 @@
 <!--
   The pools that Libra starts with when spark.scheduler.allocation.file is not set.
   The form is Spark's, so the same file serves Spark's own FAIR scheduler; there minShare
-  counts cores, here slots (deploy/spark-plugin/README.md). Beyond Spark's form a pool may have
+  counts cores, here slots (coordinator/spark-plugin/README.md). Beyond Spark's form a pool may have
   <maxRunning>: the maximum number of its running statements in the whole cluster.
 
   The cluster keeps its pools: this file adds those that are missing, and a difference is one

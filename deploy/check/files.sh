@@ -31,7 +31,7 @@ chmod +x "$work/podman"
 podman-compose --podman-path "$work/podman" -f "$DEPLOY/compose.yaml" config >"$work/compose.yaml"
 
 step "shell scripts"
-shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/spark-plugin/{,test/}*.sh
+shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar}.sh
 
 step "unit of systemd"
 if command -v systemd-analyze >/dev/null; then

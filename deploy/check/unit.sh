@@ -34,7 +34,7 @@ install -D -m 644 "$DEPLOY/application.yml" "$root/etc/libra/application.yml"
 install -m 600 /dev/null "$root/etc/libra/environment"
 install -m 644 "$DEPLOY/systemd/libra.service" "$root/etc/systemd/system/libra.service"
 install -m 644 "$DEPLOY"/systemd/{launch,drivers}.conf "$root/root/"
-"$DEPLOY/spark-plugin/build.sh" "$root/opt/plug-in.jar"
+"$DEPLOY/../coordinator/spark-plugin/build.sh" "$root/opt/plug-in.jar"
 install -m 755 "$HERE/unit_inside.sh" "$root/root/check.sh"
 cat >"$root/etc/systemd/system/check.service" <<'END'
 [Unit]

@@ -28,7 +28,7 @@ RUN --mount=type=cache,target=/root/.cache/pip \
 # For functions in Python. Clients need the same minor version of Python.
 RUN --mount=type=cache,target=/root/.cache/pip \
     python3 -m venv /opt/python && /opt/python/bin/pip install pandas==2.3.3 pyarrow==26.0.1
-COPY deploy/spark-plugin /src
+COPY coordinator/spark-plugin /src
 RUN /src/build.sh /opt/libra-spark-pools.jar
 
 FROM ${BASE}

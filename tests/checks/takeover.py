@@ -34,7 +34,7 @@ class Cluster:
     def __init__(self, folder, processes):
         self.folder, self.processes, self.jar = folder, processes, folder / "plug-in.jar"
         self.ports = {name: f"127.0.0.1:{free_port()}" for name in ("HTTP", "GRPC", "CONNECT", "FLIGHT", "LIVY")}
-        subprocess.run([CHECKOUT / "deploy/spark-plugin/build.sh", self.jar], check=True)
+        subprocess.run([CHECKOUT / "coordinator/spark-plugin/build.sh", self.jar], check=True)
 
     def start(self, command, variables=None):
         log = self.processes.enter_context(open(self.folder / "log", "a"))

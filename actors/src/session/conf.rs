@@ -22,7 +22,7 @@ pub struct DefaultConf {
     plugins: Plugins,
 }
 
-/// What Spark's settings on one endpoint reveal: whether Libra's plug-in (`deploy/spark-plugin`) is loaded, and which
+/// What Spark's settings on one endpoint reveal: whether Libra's plug-in (`coordinator/spark-plugin`) is loaded, and which
 /// problems can occur. The plug-in can prevent these problems.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
@@ -57,8 +57,8 @@ impl Plugins {
 
 /// Setting: the gRPC interceptors of the server.
 const INTERCEPTORS: &str = "spark.connect.grpc.interceptor.classes";
-/// Name of the plug-in's interceptor class (`deploy/spark-plugin`), without the package.
-const POOL_INTERCEPTOR: &str = "PoolInterceptor";
+/// The present and the earlier name of the plug-in's interceptor class, without the package.
+const PLUGIN_CLASSES: [&str; 2] = ["LibraInterceptor", "PoolInterceptor"];
 const SCHEDULER_MODE: &str = "spark.scheduler.mode";
 /// Setting: the number of tables whose file list a session caches; 0 = none.
 const KEPT_FILE_LISTS: &str = "spark.sql.filesourceTableRelationCacheSize";
@@ -154,7 +154,7 @@ impl DefaultConf {
                         endpoint,
                         "a SET of spark.scheduler.pool moves all statements of its session to \
                          another pool of Spark's scheduler: the server's pool plug-in is out of \
-                         date; build deploy/spark-plugin again and restart Spark"
+                         date; build coordinator/spark-plugin again and restart Spark"
                     );
                 }
                 if let Some(why) = no_task_pools(&settings) {
@@ -162,7 +162,7 @@ impl DefaultConf {
                         endpoint,
                         why,
                         "task-level pools are off: running statements share Spark's cores \
-                         regardless of their pools (deploy/spark-plugin)"
+                         regardless of their pools (coordinator/spark-plugin)"
                     );
                 }
                 if let Some(why) = no_end_of_runaways(plugin.task_reaper) {
@@ -277,7 +277,7 @@ fn no_task_pools(settings: &BTreeMap<String, String>) -> Option<&'static str> {
 
 fn has_interceptor(settings: &BTreeMap<String, String>) -> bool {
     let mut classes = setting(settings, INTERCEPTORS).split(',');
-    classes.any(|class| class.trim().rsplit('.').next() == Some(POOL_INTERCEPTOR))
+    classes.any(|class| PLUGIN_CLASSES.contains(&class.trim().rsplit('.').next().unwrap_or(class)))
 }
 
 fn setting<'a>(settings: &'a BTreeMap<String, String>, key: &str) -> &'a str {
@@ -291,7 +291,7 @@ mod tests {
     #[test]
     fn task_pools_need_the_interceptor_and_fair_mode() {
         for (classes, mode, on) in [
-            ("org.libra.spark.PoolInterceptor", "FAIR", true),
+            ("org.libra.spark.LibraInterceptor", "FAIR", true),
             ("a.B, org.libra.spark.PoolInterceptor", "fair", true),
             ("org.libra.spark.PoolInterceptor", "FIFO", false),
             ("org.libra.spark.PoolInterceptor", "", false),

@@ -26,7 +26,7 @@ pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
-const UNFIT_PLUGIN_CURE: &str = "build the plug-in with the jars of this Spark (deploy/spark-plugin/build.sh), and \
+const UNFIT_PLUGIN_CURE: &str = "build the plug-in with the jars of this Spark (coordinator/spark-plugin/build.sh), and \
                                  restart Spark";
 
 /// Why Libra cannot open sessions on a Spark server that answers.

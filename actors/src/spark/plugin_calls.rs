@@ -1,4 +1,4 @@
-//! Calls to Libra's plug-in in Spark (`deploy/spark-plugin`). Each call uses Spark Connect's method `Config` and a
+//! Calls to Libra's plug-in in Spark (`coordinator/spark-plugin`). Each call uses Spark Connect's method `Config` and a
 //! header that no client can send. Without the plug-in, Spark treats the call's key as an unknown setting.
 //!
 //! Each statement names the revision of the state that it relies on. If the plug-in has an older state, or none, the

@@ -1,4 +1,4 @@
-//! The state that Libra pushes to its plug-in in Spark (`deploy/spark-plugin`).
+//! The state that Libra pushes to its plug-in in Spark (`coordinator/spark-plugin`).
 
 use std::collections::BTreeSet;
 use std::fmt;

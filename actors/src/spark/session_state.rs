@@ -1,5 +1,5 @@
 //! The state of a Spark session, such as its settings and temporary views. Libra's plug-in in Spark reads and restores
-//! it (`deploy/spark-plugin`, class `SessionStates`).
+//! it (`coordinator/spark-plugin`, class `SessionStates`).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Asks Libra's plug-in in Spark (`deploy/spark-plugin`) which operations have tasks in Spark's scheduler.
+//! Asks Libra's plug-in in Spark (`coordinator/spark-plugin`) which operations have tasks in Spark's scheduler.
 //!
 //! Spark's generated code can ignore an interrupt. So the tasks of an operation can run for minutes after its end.
 

@@ -6,7 +6,7 @@
 //!
 //! - [`decide`] has the rules: which batch is next, and what follows from the state of a driver.
 //! - `launch` launches one driver. `target` has one file for each place where drivers run.
-//! - The driver is the class `BatchDriver` of `deploy/spark-plugin`. It reports to [`libra_service`].
+//! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`. It reports to [`libra_service`].
 
 mod decide;
 mod keeper;

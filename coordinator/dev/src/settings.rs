@@ -12,7 +12,7 @@ use crate::say;
 
 /// Setting of Libra's plug-in for Spark. The value `true` promises that all programs that write tables use the
 /// plug-in. Sessions can then keep the file list of a table until a program writes the table
-/// (deploy/spark-plugin/README.md).
+/// (coordinator/spark-plugin/README.md).
 pub(crate) const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";
 
 /// The part of the configuration that `libra dev` needs.

@@ -17,8 +17,8 @@ use crate::server::Server;
 use crate::settings::Settings;
 use crate::{POLL_INTERVAL, Stop, batches, machine, say};
 
-const PLUGIN_SOURCES: &[(&str, &str)] = &include!("../../../deploy/spark-plugin/sources.rs");
-const PLUGIN_BUILD: &str = include_str!("../../../deploy/spark-plugin/build.sh");
+const PLUGIN_SOURCES: &[(&str, &str)] = &include!("../../spark-plugin/sources.rs");
+const PLUGIN_BUILD: &str = include_str!("../../spark-plugin/build.sh");
 /// Path of the plug-in in a release, relative to the program's folder.
 const RELEASED_PLUGIN: &str = "../share/libra/libra-spark-pools.jar";
 const PLUGIN_CLASS: &str = "org.libra.spark.PoolInterceptor";
@@ -50,10 +50,9 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
         return Some(released);
     }
     let folder = cache_folder().ok()?.join("spark-plugin");
-    let package = folder.join("src/org/libra/spark");
     let jar = folder.join("libra-spark-pools.jar");
     let is_built = |(name, text): &(&str, &str)| {
-        fs::read_to_string(package.join(name)).is_ok_and(|built| built == *text)
+        fs::read_to_string(folder.join(name)).is_ok_and(|built| built == *text)
     };
     if jar.is_file() && PLUGIN_SOURCES.iter().all(is_built) {
         return Some(jar);
@@ -61,11 +60,13 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
     let build = || -> Result<()> {
         // Sources of an older version must be removed: they would be compiled too.
         remove(&folder)?;
-        fs::create_dir_all(&package)?;
+        fs::create_dir_all(&folder)?;
         let script = folder.join("build.sh");
         fs::write(&script, PLUGIN_BUILD)?;
         for (name, text) in PLUGIN_SOURCES {
-            fs::write(package.join(name), text)?;
+            let file = folder.join(name);
+            fs::create_dir_all(file.parent().unwrap_or(&folder))?;
+            fs::write(file, text)?;
         }
         let output = Command::new("sh")
             .arg(&script)
@@ -82,7 +83,7 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
         Err(error) => {
             say(&format!(
                 "Spark runs without Libra's plug-in, so two people who write one table at the same time can lose rows \
-                 (deploy/spark-plugin/README.md). To build it needs a JDK of version 17 or later: {error:#}"
+                 (coordinator/spark-plugin/README.md). To build it needs a JDK of version 17 or later: {error:#}"
             ));
             None
         }

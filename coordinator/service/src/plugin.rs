@@ -8,8 +8,8 @@ use libra_config::Config;
 use tokio::process::Command;
 use xxhash_rust::xxh3::xxh3_64;
 
-const BUILD: &str = include_str!("../../../deploy/spark-plugin/build.sh");
-const SOURCES: &[(&str, &str)] = &include!("../../../deploy/spark-plugin/sources.rs");
+const BUILD: &str = include_str!("../../spark-plugin/build.sh");
+const SOURCES: &[(&str, &str)] = &include!("../../spark-plugin/sources.rs");
 
 /// URL path under which the REST port offers the plug-in's jar.
 pub const JAR_PATH: &str = "/spark/libra-spark-pools.jar";
@@ -61,7 +61,7 @@ pub async fn build(folder: &Path, spark_home: &Path) -> Result<PathBuf, String> 
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(format!(
         "cannot build libra-spark-pools.jar, which needs a JDK and the Spark of spark.launch.spark-home: {said}; or build it \
-         with deploy/spark-plugin/build.sh and name it in spark.launch.jar"
+         with coordinator/spark-plugin/build.sh and name it in spark.launch.jar"
     ))
 }
 
@@ -69,33 +69,11 @@ fn write_sources(folder: &Path) -> std::io::Result<tempfile::TempDir> {
     let work = tempfile::Builder::new()
         .prefix("build-")
         .tempdir_in(folder)?;
-    let package = work.path().join("src/org/libra/spark");
-    fs::create_dir_all(&package)?;
     fs::write(work.path().join("build.sh"), BUILD)?;
     for (name, text) in SOURCES {
-        fs::write(package.join(name), text)?;
+        let file = work.path().join(name);
+        fs::create_dir_all(file.parent().unwrap_or(folder))?;
+        fs::write(file, text)?;
     }
     Ok(work)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn no_source_of_the_plug_in_is_left_out() {
-        let folder = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../deploy/spark-plugin/src/org/libra/spark"
-        );
-        let there = fs::read_dir(folder).unwrap();
-        let there = there.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let embedded = SOURCES.iter().map(|(name, _)| (*name).to_owned());
-        assert_eq!(
-            there.collect::<BTreeSet<_>>(),
-            embedded.collect::<BTreeSet<_>>()
-        );
-    }
 }

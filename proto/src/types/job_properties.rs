@@ -5,7 +5,7 @@ use crate::sql::{is_one_of, words};
 
 /// Properties that Spark itself sets for each of its jobs. If a session has a setting of the same name, Spark uses the
 /// value of the session instead. This could change the pool of the session's statements, or the tags by which Libra
-/// cancels them. `PoolInterceptor` in `deploy/spark-plugin` has the same list.
+/// cancels them. `ConnectInterceptor` in `coordinator/spark-plugin` has the same list.
 const JOB_PROPERTIES: [&str; 15] = [
     "spark.scheduler.pool",
     "spark.checkpoint.checkpointAllMarkedAncestors",
@@ -98,8 +98,12 @@ mod tests {
     #[test]
     fn the_plugin_for_spark_refuses_the_same_keys() {
         let source = concat!(
-            include_str!("../../../deploy/spark-plugin/src/org/libra/spark/PoolInterceptor.java"),
-            include_str!("../../../deploy/spark-plugin/src/org/libra/spark/Driver.java"),
+            include_str!(
+                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/ConnectInterceptor.java"
+            ),
+            include_str!(
+                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/common/Driver.java"
+            ),
         );
         let quoted = source.split('"').skip(1).step_by(2);
         let mut keys: Vec<_> = quoted.filter(|text| text.starts_with("spark.")).collect();

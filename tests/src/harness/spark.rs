@@ -155,7 +155,7 @@ fn build_plugin(folder: &Path) -> Result<PathBuf> {
     if let Some(jar) = built_plugin() {
         return Ok(jar.into());
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/spark-plugin/build.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../coordinator/spark-plugin/build.sh");
     let jar = folder.join("libra-spark-pools.jar");
     let built = Command::new("sh").arg(script).arg(&jar).status()?;
     ensure!(built.success(), "the plug-in was not built: {built}");

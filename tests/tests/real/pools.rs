@@ -1,6 +1,6 @@
 //! Pools on a real Spark: Spark's scheduler runs each statement in the statement's pool.
 //!
-//! Uses the shared Spark if it has the interceptor of `deploy/spark-plugin`, as under `tests/run real`.
+//! Uses the shared Spark if it has the interceptor of `coordinator/spark-plugin`, as under `tests/run real`.
 //! Otherwise starts its own Spark.
 
 use std::collections::BTreeSet;

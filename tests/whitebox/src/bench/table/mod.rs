@@ -159,7 +159,9 @@ impl Servers {
 fn build_plugin(deploy: &Path, folder: &Path) -> Result<PathBuf> {
     let jar = folder.join("pools.jar");
     let mut build = Command::new("sh");
-    build.arg(deploy.join("spark-plugin/build.sh")).arg(&jar);
+    build
+        .arg(deploy.join("../coordinator/spark-plugin/build.sh"))
+        .arg(&jar);
     let built = build.status().context("build of the plugin")?;
     ensure!(built.success(), "the plugin was not built: {built}");
     Ok(jar)

@@ -234,7 +234,7 @@ fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings)
                 "{name} keeps lists of files: who has read a table does not see what others write to it"
             ),
             "start Spark with spark.sql.filesourceTableRelationCacheSize=0, or with the plug-in of \
-             this version (deploy/spark-plugin)",
+             this version (coordinator/spark-plugin)",
         );
     }
     if by_node.values().any(|it| it.loses_concurrent_writes) {
@@ -245,7 +245,7 @@ fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings)
             format!(
                 "two INSERTs into one table of {name} at the same time can lose rows, though both succeed"
             ),
-            "start Spark with the plug-in of this version (deploy/spark-plugin)",
+            "start Spark with the plug-in of this version (coordinator/spark-plugin)",
         );
     }
 }
@@ -277,7 +277,7 @@ fn read_limits(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings
                 "maxReadBytes of pool {} has no effect in {name}: nothing counts the bytes there",
                 listed(pools)
             ),
-            "start Spark with deploy/spark-plugin (see its README)",
+            "start Spark with coordinator/spark-plugin (see its README)",
         );
     }
 }
@@ -293,7 +293,7 @@ fn plugin(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
                 "the pool plugin is not loaded in {name}: Libra shares the slots between pools, \
                  but Spark treats the tasks of all pools alike"
             ),
-            "nothing, if that is enough; otherwise start Spark with deploy/spark-plugin (see its \
+            "nothing, if that is enough; otherwise start Spark with coordinator/spark-plugin (see its \
              README)",
         );
     } else if !states.contains(&PluginState::Loaded) && !states.is_empty() {

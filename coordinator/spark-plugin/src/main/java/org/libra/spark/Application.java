@@ -1,0 +1,272 @@
+package org.libra.spark;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.lang.reflect.Field;
+import java.security.SecureRandom;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.UUID;
+import org.apache.spark.SparkContext;
+import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.connect.service.ExecuteInfo;
+import org.apache.spark.sql.connect.service.ExecuteStatus;
+import org.apache.spark.sql.connect.service.SparkConnectService;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.libra.spark.launch.Coordinators;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.util.Either;
+
+/**
+ * The driver of an application that Libra has launched for one of its sessions: a Spark Connect
+ * server.
+ *
+ * <p>It belongs to Libra from its first step to its last. Before it makes a SparkContext it asks a
+ * coordinator whether it is wanted: of several drivers for the same application only the first one
+ * is. Then it reports its address. From then on it asks every few seconds, and ends as soon as the
+ * answer is no. Where no coordinator answers any more, it ends once nothing runs in it.
+ *
+ * <p>Arguments: the application's id; the REST addresses of the coordinators, separated by commas;
+ * for how many seconds it goes on without them. The secret in {@code SPARK_LIBRA_SECRET} proves
+ * that Libra has launched it. It is of no use any more when the first statement runs, because
+ * statements can read the environment.
+ */
+public final class Application {
+  private static final Logger LOG = LoggerFactory.getLogger(Application.class);
+  private static final List<ExecuteStatus> ENDED =
+      List.of(
+          ExecuteStatus.Finished$.MODULE$,
+          ExecuteStatus.Failed$.MODULE$,
+          ExecuteStatus.Canceled$.MODULE$,
+          ExecuteStatus.Closed$.MODULE$);
+  private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
+  private static final long PAUSE_MS = 500;
+
+  /** From the start of Spark; a driver without executors lacks them from then on. */
+  private static final long EXECUTORS_WITHIN_MS = 30_000;
+
+  /** How long Spark may take to stop. */
+  private static final long STOP_WITHIN_MS = 20_000;
+
+  private final String id;
+
+  /** Tells this process from others that were started for the same application. */
+  private final String driver = UUID.randomUUID().toString();
+
+  private final long patienceMs;
+  private final Coordinators coordinators;
+  private volatile long lastAnswerMs = now();
+  private volatile boolean hasStarted;
+
+  private Application(String id, List<String> coordinators, long patienceMs) throws Exception {
+    this.id = id;
+    this.coordinators = new Coordinators(coordinators, "");
+    this.patienceMs = patienceMs;
+  }
+
+  public static void main(String[] args) throws Exception {
+    long patienceMs = Long.parseLong(args[2]) * 1000;
+    Application application = new Application(args[0], List.of(args[1].split(",")), patienceMs);
+    JsonNode admission = application.untilAnswered(application.word("starting"));
+    if (admission == null || !admission.path("wanted").asBoolean()) {
+      LOG.info("Libra does not want this driver: another one runs, or the session has ended");
+      System.exit(0);
+    }
+    Thread signs = new Thread(application::showLife, "libra");
+    signs.setDaemon(true);
+    signs.start();
+    SparkSession session = application.serve();
+    application.hasStarted = true;
+    SparkContext context = session.sparkContext();
+    while (application.isWanted(application.running(context))) {
+      // The coordinator takes its time to answer, so this is no busy loop.
+      if (context.isStopped()) {
+        LOG.error("the SparkContext has stopped: this driver is of no use any more");
+        Runtime.getRuntime().halt(1);
+      }
+    }
+    application.stop(session);
+  }
+
+  /**
+   * Spark takes seconds to start. Meanwhile the coordinators hear that the process lives, and may
+   * end it.
+   */
+  private void showLife() {
+    while (!hasStarted) {
+      if (!isWanted(word("running"))) {
+        ask(word("ended"));
+        Runtime.getRuntime().halt(0);
+      }
+    }
+  }
+
+  /**
+   * Starts the server and reports its address; what goes wrong is reported too, and ends the
+   * process.
+   */
+  private SparkSession serve() throws Exception {
+    byte[] random = new byte[32];
+    new SecureRandom().nextBytes(random);
+    String token = HexFormat.of().formatHex(random);
+    System.setProperty("spark.connect.authenticate.token", token);
+    System.setProperty("spark.connect.grpc.binding.port", "0");
+    System.setProperty(INTERCEPTORS, LibraInterceptor.class.getName());
+    String address = System.getenv("SPARK_LOCAL_IP");
+    if (address != null) {
+      System.setProperty("spark.connect.grpc.binding.address", address);
+    }
+    try {
+      String python = System.getProperty("spark.pyspark.python");
+      if (python != null) {
+        usePython(python);
+      }
+      SparkSession session = SparkSession.builder().getOrCreate();
+      SparkContext context = session.sparkContext();
+      SparkConnectService.start(context);
+      Map<String, Object> word = word("ready");
+      word.put("host", context.conf().get("spark.driver.host"));
+      word.put("port", SparkConnectService$.MODULE$.localPort());
+      word.put("token", token);
+      word.put("sparkApplicationId", context.applicationId());
+      word.put("uiUrl", context.uiWebUrl().getOrElse(() -> ""));
+      word.put("executors", executors(context));
+      if (!isWanted(word)) {
+        stop(session);
+      }
+      return session;
+    } catch (Throwable error) {
+      LOG.error("Spark did not start", error);
+      Map<String, Object> word = word("failed");
+      word.put("reason", reason(error));
+      isWanted(word);
+      System.exit(1);
+      throw error;
+    }
+  }
+
+  /**
+   * Spark Connect knows the Python of functions only from this variable, and Spark's own cluster
+   * manager passes it to no driver. So it is added to what this process has read of its
+   * environment.
+   */
+  @SuppressWarnings("unchecked")
+  private static void usePython(String python) throws ReflectiveOperationException {
+    Map<String, String> environment = System.getenv();
+    Field variables = environment.getClass().getDeclaredField("m");
+    variables.setAccessible(true);
+    ((Map<String, String>) variables.get(environment)).put("PYSPARK_PYTHON", python);
+  }
+
+  private static String reason(Throwable error) {
+    Throwable cause = error;
+    while (cause.getCause() != null && cause.getCause() != cause) {
+      cause = cause.getCause();
+    }
+    return cause.getMessage() == null ? cause.toString() : cause.getMessage();
+  }
+
+  private Map<String, Object> running(SparkContext context) {
+    Map<String, Object> word = word("running");
+    int executors = executors(context);
+    boolean isDynamic = context.conf().getBoolean("spark.dynamicAllocation.enabled", false);
+    boolean isNew = System.currentTimeMillis() - context.startTime() < EXECUTORS_WITHIN_MS;
+    word.put("executors", executors);
+    word.put("lacksExecutors", executors == 0 && !isDynamic && !isNew);
+    return word;
+  }
+
+  /**
+   * How many executors it has. Spark's list has the driver too, which is the executor of a local
+   * master.
+   */
+  private static int executors(SparkContext context) {
+    int listed = context.statusTracker().getExecutorInfos().length;
+    return context.isLocal() ? listed : Math.max(0, listed - 1);
+  }
+
+  private void stop(SparkSession session) {
+    Thread limit =
+        new Thread(
+            () -> {
+              sleep(STOP_WITHIN_MS);
+              Runtime.getRuntime().halt(1);
+            });
+    limit.setDaemon(true);
+    limit.start();
+    LOG.info("the session has ended, or Libra is gone: this application ends");
+    session.stop();
+    ask(word("ended"));
+    System.exit(0);
+  }
+
+  private Map<String, Object> word(String phase) {
+    Map<String, Object> word = new TreeMap<>();
+    word.put("driver", driver);
+    word.put("phase", phase);
+    if (phase.equals("starting") || phase.equals("ready")) {
+      word.put("secret", System.getenv(Coordinators.SECRET));
+    }
+    return word;
+  }
+
+  private boolean isWanted(Map<String, Object> word) {
+    JsonNode answer = untilAnswered(word);
+    return answer != null && answer.path("wanted").asBoolean();
+  }
+
+  /**
+   * Sends this to the coordinators until one of them answers. Gives up, with null, when none has
+   * answered for long and nothing runs here.
+   */
+  private JsonNode untilAnswered(Map<String, Object> word) {
+    while (true) {
+      JsonNode answer = ask(word);
+      if (answer != null) {
+        lastAnswerMs = now();
+        return answer;
+      }
+      if (now() - lastAnswerMs > patienceMs && !isBusy()) {
+        LOG.warn("no coordinator of Libra has answered for {} s", patienceMs / 1000);
+        return null;
+      }
+      sleep(PAUSE_MS);
+    }
+  }
+
+  /**
+   * Whether a statement runs. Spark's list also has those that have ended, until a client has their
+   * result.
+   */
+  private static boolean isBusy() {
+    try {
+      Either<Object, Seq<ExecuteInfo>> listed = SparkConnectService.listActiveExecutions();
+      return listed.isRight()
+          && CollectionConverters.asJava(listed.toOption().get()).stream()
+              .anyMatch(statement -> !ENDED.contains(statement.status()));
+    } catch (RuntimeException notStarted) {
+      return false;
+    }
+  }
+
+  /** The answer of the first coordinator that has one; null if none has. */
+  private JsonNode ask(Map<String, Object> word) {
+    return coordinators.post("/spark/applications/" + id, word);
+  }
+
+  private static long now() {
+    return System.nanoTime() / 1_000_000;
+  }
+
+  private static void sleep(long ms) {
+    try {
+      Thread.sleep(ms);
+    } catch (InterruptedException stopped) {
+      Thread.currentThread().interrupt();
+    }
+  }
+}

@@ -1,0 +1,82 @@
+package org.libra.spark;
+
+import org.apache.spark.SparkContext$;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.launch.BatchListener;
+import org.libra.spark.rights.RequiredRights;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.runtime.AbstractFunction1;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Puts into the program of a batch what lets it share tables with everybody else. Spark calls it
+ * for the first session, because {@link BatchPlugin} adds it to {@code spark.sql.extensions}.
+ */
+public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
+  /** The setting with the name of the batch's user. */
+  static final String USER = "spark.libra.user";
+
+  private static final Logger LOG = LoggerFactory.getLogger(BatchExtensions.class);
+
+  @Override
+  public BoxedUnit apply(SparkSessionExtensions extensions) {
+    SparkContext$.MODULE$
+        .getActive()
+        .foreach(
+            context -> {
+              String user = context.conf().get(USER, null);
+              // Before the other rules, because one of them replaces current_user().
+              extensions.injectHintResolutionRule(session -> new UserInThread(user));
+              extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
+              extensions.injectPlanNormalizationRule(
+                  session -> new UsedTables((SparkSession) session));
+              LibraExtensions.installForBatch(extensions, context);
+              return BoxedUnit.UNIT;
+            });
+    return BoxedUnit.UNIT;
+  }
+
+  /** Most threads inherit the user from {@code BatchAgent}. Those of Java's common pool do not. */
+  private static final class UserInThread extends Rule<LogicalPlan> {
+    private final String user;
+
+    UserInThread(String user) {
+      this.user = user;
+    }
+
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
+      CurrentUserContext.CURRENT_USER().set(user);
+      return plan;
+    }
+  }
+
+  /** Notes the tables that a plan reads and changes, for the history. */
+  private static final class UsedTables extends Rule<LogicalPlan> {
+    private final SparkSession session;
+
+    UsedTables(SparkSession session) {
+      this.session = session;
+    }
+
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
+      try {
+        RequiredRights needs = new RequiredRights(session, Grants.present());
+        needs.add(plan, Caller.current());
+        BatchListener.noteTables(needs.reads(), needs.writes());
+      } catch (RuntimeException | LinkageError error) {
+        // No rights are checked here, so the program must not fail because of this.
+        LOG.warn("the history may lack tables that this batch uses", error);
+      }
+      return plan;
+    }
+  }
+}

@@ -1,0 +1,56 @@
+package org.libra.spark;
+
+import java.util.Map;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.ExecutorPlugin;
+import org.apache.spark.api.plugin.PluginContext;
+import org.apache.spark.api.plugin.SparkPlugin;
+import org.libra.spark.launch.BatchListener;
+import org.libra.spark.launch.ExecutorOutput;
+
+/**
+ * Libra's part inside the program of a batch. Spark loads it because {@code
+ * spark.plugins.defaultList} names it. So a program can set its own extensions, listeners and
+ * plug-ins without replacing it.
+ */
+public final class BatchPlugin implements SparkPlugin {
+  private static final String EXTENSIONS = "spark.sql.extensions";
+
+  @Override
+  public DriverPlugin driverPlugin() {
+    return new DriverPlugin() {
+      @Override
+      public Map<String, String> init(SparkContext context, PluginContext plugin) {
+        String others = context.conf().get(EXTENSIONS, "");
+        context
+            .conf()
+            .set(
+                EXTENSIONS,
+                BatchExtensions.class.getName() + (others.isEmpty() ? "" : "," + others));
+        context.addSparkListener(new BatchListener(context.conf()));
+        return Map.of();
+      }
+
+      /** Gets the lines of {@link ExecutorOutput}. */
+      @Override
+      public Object receive(Object line) {
+        System.err.println(line);
+        return null;
+      }
+    };
+  }
+
+  @Override
+  public ExecutorPlugin executorPlugin() {
+    return new ExecutorPlugin() {
+      @Override
+      public void init(PluginContext plugin, Map<String, String> settings) {
+        // In local mode, the executor writes into the log of the program by itself.
+        if (!plugin.executorID().equals("driver")) {
+          new ExecutorOutput(plugin).install();
+        }
+      }
+    };
+  }
+}

@@ -1,0 +1,245 @@
+package org.libra.spark;
+
+import java.util.List;
+import java.util.UUID;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.SparkContext$;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.InterruptRequest;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.calls.CallsFromLibra;
+import org.libra.spark.calls.PushedState;
+import org.libra.spark.common.Driver;
+import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.session.SessionStates;
+import org.libra.spark.tables.IgnoredSettings;
+import org.libra.spark.tables.LockedCommand;
+import org.libra.spark.tables.TableSettings;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.grpc.ForwardingServerCallListener.SimpleForwardingServerCallListener;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.ServerCallHandler;
+import org.sparkproject.connect.grpc.ServerInterceptor;
+import org.sparkproject.connect.grpc.Status;
+import scala.Option;
+
+/**
+ * Puts each statement into the pool of Spark's own scheduler that its request names in the header
+ * {@code libra-pool}, and keeps it there.
+ *
+ * <p>Spark Connect starts a statement's execution thread inside {@code onHalfClose}, and that
+ * thread inherits the local properties of the one that starts it. So the property is set just
+ * around that call. It is cleared for requests without the header too: a thread of the server's own
+ * pool may have been started, and so have inherited it, at the wrong moment.
+ *
+ * <p>Just before each job Spark copies every {@code spark…} setting of the session over the local
+ * properties. A session that sets one of {@link #JOB_PROPERTIES} would change the pool, or the tags
+ * by which statements are cancelled, of everything that runs in it. So these keys become static
+ * settings: Spark itself then refuses them in a session, however they are set.
+ *
+ * <p>The header {@code libra-user} names the statement's user. {@code current_user()} gives that
+ * name, on a server that many users share and inside of views too. It travels to the execution
+ * thread as the pool does.
+ *
+ * <p>{@link LibraExtensions} puts into Spark what keeps the users of one server apart.
+ *
+ * <p>It also makes cancelling a write exact. Spark Connect interrupts the thread of an operation.
+ * That interrupt can get lost, or hit after the rows were committed, and the answer is the same. So
+ * each operation's jobs are a job group, and a request to interrupt it with the header {@code
+ * libra-cancel-jobs} cancels that group instead, with the jobs to come: either a job fails and
+ * nothing is written, or the operation ends as if nobody had cancelled it.
+ */
+final class ConnectInterceptor implements ServerInterceptor {
+  private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
+  private static final Metadata.Key<String> HEADER =
+      Metadata.Key.of("libra-pool", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> USER =
+      Metadata.Key.of("libra-user", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> CANCEL_JOBS =
+      Metadata.Key.of("libra-cancel-jobs", Metadata.ASCII_STRING_MARSHALLER);
+
+  /** The revision of {@link PushedState} that a statement relies on. */
+  private static final Metadata.Key<String> REVISION =
+      Metadata.Key.of("libra-revision", Metadata.ASCII_STRING_MARSHALLER);
+
+  private static final Metadata.Key<String> BEHIND =
+      Metadata.Key.of("libra-behind", Metadata.ASCII_STRING_MARSHALLER);
+  private static final String POOL = "spark.scheduler.pool";
+  private static final String GROUP = Driver.JOB_GROUP;
+
+  /** The local properties that Spark 4 sets for its own jobs. Libra has the same list. */
+  private static final List<String> JOB_PROPERTIES =
+      List.of(
+          POOL,
+          "spark.checkpoint.checkpointAllMarkedAncestors",
+          "spark.connect.operation_id",
+          "spark.job.description",
+          "spark.job.interruptOnCancel",
+          "spark.job.tags",
+          GROUP,
+          "spark.rdd.scope",
+          "spark.rdd.scope.noOverride",
+          "spark.sql.dataset.queryExecution.id",
+          "spark.sql.execution.id",
+          "spark.sql.execution.query.id",
+          "spark.sql.execution.root.id",
+          "spark.streaming.internal.batchTime",
+          "spark.streaming.internal.outputOpId");
+
+  /** The SparkContext whose settings have none of these keys any more. */
+  private static volatile SparkContext cleaned;
+
+  /** Called once, when the Connect server starts. */
+  ConnectInterceptor() {
+    JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
+    TableSettings.registerKeys();
+  }
+
+  @Override
+  public <Q, A> ServerCall.Listener<Q> interceptCall(
+      ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
+    if (Driver.hasStopped()) {
+      call.close(Driver.STOPPED, new Metadata());
+      return new ServerCall.Listener<Q>() {};
+    }
+    if (headers.containsKey(CallsFromLibra.HEADER)) {
+      return CallsFromLibra.answer(call);
+    }
+    String revision = headers.get(REVISION);
+    if (revision != null && isBehind(revision)) {
+      Metadata trailers = new Metadata();
+      trailers.put(BEHIND, "1");
+      call.close(
+          Status.FAILED_PRECONDITION.withDescription("this server lacks " + revision), trailers);
+      return new ServerCall.Listener<Q>() {};
+    }
+    String pool = headers.get(HEADER);
+    String user = headers.get(USER);
+    Caller caller = Caller.of(user, headers);
+    boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
+    IgnoredSettings.Call<Q, A> notingCall = new IgnoredSettings.Call<>(call);
+    return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
+      private String operation;
+      private boolean isRefused;
+
+      @Override
+      @SuppressWarnings("unchecked")
+      public void onMessage(Q message) {
+        if (isRefused) {
+          return;
+        }
+        if (RightsCheck.refuses(call, message, caller)) {
+          isRefused = true;
+          return;
+        }
+        message = notingCall.withoutIgnoredSettings(message);
+        if (message instanceof ExecutePlanRequest) {
+          operation = ((ExecutePlanRequest) message).getOperationId();
+        } else if (cancelJobs && message instanceof InterruptRequest) {
+          InterruptRequest request = (InterruptRequest) message;
+          cancel(request.getOperationId());
+          // Interrupts nothing: no operation has this id.
+          message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
+        }
+        if (SessionStates.note(message)) {
+          isRefused = true;
+          call.close(
+              Status.UNAVAILABLE.withDescription("the session moves to another server"),
+              new Metadata());
+          return;
+        }
+        super.onMessage(message);
+      }
+
+      @Override
+      public void onHalfClose() {
+        if (isRefused) {
+          return;
+        }
+        boolean hasRules;
+        try {
+          hasRules = LibraExtensions.install();
+        } catch (LinkageError error) {
+          Errors.closeAsUnfit(call, error);
+          return;
+        }
+        if (!hasRules && Grants.present().bind(caller)) {
+          call.close(
+              Status.FAILED_PRECONDITION.withDescription("Libra's rules are not in Spark yet"),
+              new Metadata());
+          return;
+        }
+        set(pool, operation, true);
+        act(user);
+        Caller.set(caller);
+        try {
+          super.onHalfClose();
+        } finally {
+          Caller.set(null);
+          act(null);
+          set(null, null, false);
+        }
+      }
+    };
+  }
+
+  private static boolean isBehind(String revision) {
+    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
+    return context.isDefined() && PushedState.isBehind(revision, context.get());
+  }
+
+  /** Cancels the jobs of an operation, and those that it has not started yet. */
+  private static void cancel(String operation) {
+    LockedCommand.cancel(operation);
+    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
+    if (context.isDefined()) {
+      context.get().cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");
+    }
+  }
+
+  /** Makes this thread work for that user; null: for the one that Spark runs as. */
+  private static void act(String user) {
+    if (user == null) {
+      CurrentUserContext.CURRENT_USER().remove();
+    } else {
+      CurrentUserContext.CURRENT_USER().set(user);
+    }
+  }
+
+  /** Sets the pool and the job group of this thread, while it handles a call; null removes them. */
+  private static void set(String pool, String group, boolean isCall) {
+    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
+    if (context.isDefined()) {
+      if (cleaned != context.get()) {
+        forget(context.get().conf());
+        cleaned = context.get();
+      }
+      context.get().setLocalProperty(POOL, pool);
+      context.get().setLocalProperty(GROUP, group);
+      context
+          .get()
+          .setLocalProperty(Driver.STARTED, isCall ? String.valueOf(System.nanoTime()) : null);
+    }
+  }
+
+  /**
+   * Removes the keys from the server's own settings ({@code --conf}, {@code spark-defaults.conf}):
+   * every new session, and every {@code RESET}, begins with a copy of these.
+   */
+  private static void forget(SparkConf conf) {
+    for (String key : JOB_PROPERTIES) {
+      if (conf.contains(key)) {
+        LOG.warn(
+            "{}={} is ignored: it would hold for the jobs of all sessions", key, conf.get(key));
+        conf.remove(key);
+      }
+    }
+  }
+}

@@ -1,0 +1,368 @@
+package org.libra.spark;
+
+import java.io.File;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.FilterFileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.mapreduce.JobContext;
+import org.apache.hadoop.mapreduce.OutputCommitter;
+import org.apache.hadoop.mapreduce.TaskAttemptContext;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.hadoop.mapreduce.task.JobContextImpl;
+import org.apache.hadoop.util.Progressable;
+import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.errors.QueryCompilationErrors;
+import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
+import org.libra.spark.common.Errors;
+import org.libra.spark.tables.FileSystemLock;
+import org.libra.spark.tables.Folders;
+import org.libra.spark.tables.JobFolder;
+import org.libra.spark.tables.LockedCommand;
+import org.libra.spark.tables.SaveModeAtCommit;
+import org.libra.spark.tables.TableLocks;
+import org.libra.spark.tables.TableVersions;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Tuple2;
+import scala.collection.immutable.Map;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Lets several jobs write to one table at the same time without losing rows.
+ *
+ * <p>Hadoop's committer keeps the unfinished files of all jobs in {@code _temporary/0} of the
+ * table, and the job that ends first deletes {@code _temporary}. Here each job has a {@link
+ * JobFolder} of its own.
+ *
+ * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So one
+ * whose query fails leaves the table as it was.
+ *
+ * <p>This holds for Hadoop's own committers for files. Any other, such as those for object stores,
+ * works as it does without this class.
+ */
+public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
+  private static final long serialVersionUID = 1;
+  private static final Logger LOG = LoggerFactory.getLogger(JobFolderCommitProtocol.class);
+
+  /** The committers that share {@code _temporary}. */
+  private static final Set<String> SHARING =
+      Set.of(
+          "org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter",
+          "org.apache.parquet.hadoop.ParquetOutputCommitter");
+
+  /** The N of {@code _temporary/N}. */
+  private static final String FOLDER_NUMBER = "mapreduce.job.application.attempt.id";
+
+  /** Commits that delete files wait for the others of their table, and hold them up. */
+  private static final TableLocks COMMITS = new TableLocks();
+
+  private final String jobId;
+  private final String table;
+  private final boolean replacesPartitions;
+
+  /** The folders that an OVERWRITE replaces. */
+  private final transient List<Path> replaced = new ArrayList<>();
+
+  /** Null for a committer that does not share its folder. */
+  private transient FileOutputCommitter committer;
+
+  /** The lock between servers. Null, except during the commit. */
+  private transient FileSystemLock lock;
+
+  /** Called by Spark for each job. */
+  public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
+    super(jobId, path, dynamicPartitionOverwrite);
+    this.jobId = jobId;
+    table = path;
+    replacesPartitions = dynamicPartitionOverwrite;
+  }
+
+  /**
+   * What tasks get. Executors need not have the plug-in: Spark's own class finds the folder's
+   * number in the settings of the job.
+   */
+  private Object writeReplace() {
+    return new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
+  }
+
+  /** Called before {@code setupJob} for what an OVERWRITE replaces. */
+  @Override
+  public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
+    // Spark deletes a link, and not the files that it points to.
+    boolean isLink =
+        "file".equals(fs.getUri().getScheme())
+            && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
+    if (isLink || !orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
+      return super.deleteWithJob(fs, path, recursive);
+    }
+    return replaced.add(path);
+  }
+
+  @Override
+  public OutputCommitter setupCommitter(TaskAttemptContext context) {
+    OutputCommitter found = super.setupCommitter(context);
+    Configuration conf = context.getConfiguration();
+    if (!SHARING.contains(found.getClass().getName())) {
+      // Its tasks may write into the table, and it may commit what a dead job has left. So all goes
+      // now, as in Spark.
+      for (Path folder : replaced) {
+        beforeStep();
+        TableVersions.change(
+            Set.of(folder),
+            conf,
+            () -> orThrow(() -> folder.getFileSystem(conf).delete(folder, true)));
+      }
+      return found;
+    }
+    // Committers read these settings when they are made, on the executors too.
+    conf.setInt(FOLDER_NUMBER, JobFolder.number(jobId));
+    conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, true);
+    // With version 2 each task moves its files into the table, where an OVERWRITE would delete them
+    // with the old ones.
+    conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
+    committer = (FileOutputCommitter) super.setupCommitter(context);
+    // Before Hadoop's committer would create it, which fails if another job removes the folder
+    // above it.
+    orThrow(() -> folder(context).create());
+    return committer;
+  }
+
+  @Override
+  public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
+    if (committer == null) {
+      beforeStep();
+      TableVersions.change(
+          changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
+      return;
+    }
+    SaveMode mode = SaveModeAtCommit.of(job.getConfiguration());
+    boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
+    TableLocks.Side side = COMMITS.side(table, isExclusive);
+    side.take();
+    try {
+      lock = takeLock(job, isExclusive);
+      orThrow(() -> commitUnderLock(job, tasks, mode));
+    } finally {
+      if (lock != null) {
+        lock.release();
+        lock = null;
+      }
+      side.release();
+    }
+    LockedCommand command = LockedCommand.current();
+    if (command != null && command.createsTableIn(new Path(table))) {
+      // Until the catalog has the table, the job's folder shows that the files belong to no table.
+      command.atEnd(() -> removeFolders(job));
+    } else {
+      removeFolders(job);
+    }
+  }
+
+  /**
+   * Waits for the commits of other Spark servers. They can write the same folder without sharing a
+   * catalog.
+   */
+  private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
+    try {
+      return FileSystemLock.take(table, files(job), new Path(table, JobFolder.ALL), isExclusive);
+    } catch (IOException error) {
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    } catch (InterruptedException error) {
+      Thread.currentThread().interrupt();
+      throw new IllegalStateException("nothing was written: the statement was cancelled", error);
+    }
+  }
+
+  private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode)
+      throws IOException {
+    JobFolder folder = folder(job);
+    folder.check();
+    checkLocks("nothing was written: ");
+    Path root = new Path(table);
+    boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
+    if (needsNewFolder && JobFolder.hasCommittedFiles(files(job), root)) {
+      if (mode == SaveMode.Ignore) {
+        return;
+      }
+      throw Errors.unchecked((Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
+    }
+    if (mode == SaveMode.Overwrite && replaced.isEmpty()) {
+      replaced.add(root);
+    }
+    TableVersions.change(
+        changedFolders(tasks),
+        job.getConfiguration(),
+        () -> {
+          replaced.forEach(path -> orThrow(() -> clear(path, job)));
+          orThrow(folder::createPartitions);
+          super.commitJob(new CheckedJob(job), tasks);
+        });
+  }
+
+  /**
+   * Removes a folder that an OVERWRITE replaces. It stays if a job writes into it, as this one does
+   * into the table's.
+   */
+  private void clear(Path folder, JobContext job) throws IOException {
+    FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
+    JobFolder.clear(fs, folder, new Path(table));
+    Folders.removeIfEmpty(fs, folder);
+  }
+
+  /**
+   * The table's folder, and those of its partitions elsewhere. They may belong to other tables too.
+   */
+  @SuppressWarnings("unchecked")
+  private Set<Path> changedFolders(Seq<TaskCommitMessage> tasks) {
+    Path root = new Path(table);
+    Set<Path> folders = new HashSet<>(replaced);
+    for (TaskCommitMessage task : CollectionConverters.asJava(tasks)) {
+      Map<String, String> filesElsewhere = ((Tuple2<Map<String, String>, ?>) task.obj())._1();
+      CollectionConverters.asJava(filesElsewhere)
+          .values()
+          .forEach(file -> folders.add(new Path(file).getParent()));
+    }
+    folders.removeIf(folder -> Folders.contains(root, folder));
+    folders.add(root);
+    return folders;
+  }
+
+  /** Fails if this commit or its statement has lost a lock. */
+  private void checkLocks(String consequence) {
+    try {
+      if (lock != null) {
+        lock.check();
+      }
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.checkLocks();
+      }
+    } catch (IOException error) {
+      throw new UncheckedIOException(consequence + error.getMessage(), error);
+    }
+  }
+
+  private void beforeStep() {
+    checkLocks("the write has stopped, and may have changed a part of the files: ");
+  }
+
+  /**
+   * Hadoop's committer reports progress to its job before it moves each file. That is when the
+   * locks are checked.
+   */
+  private final class CheckedJob extends JobContextImpl implements Progressable {
+    CheckedJob(JobContext job) {
+      super(job.getConfiguration(), job.getJobID());
+    }
+
+    @Override
+    public void progress() {
+      beforeStep();
+    }
+  }
+
+  /** A file system that checks the locks before it deletes or moves anything. */
+  private final class CheckedFiles extends FilterFileSystem {
+    CheckedFiles(FileSystem fs) {
+      super(fs);
+    }
+
+    @Override
+    public boolean delete(Path path, boolean recursive) throws IOException {
+      beforeStep();
+      return super.delete(path, recursive);
+    }
+
+    @Override
+    public boolean rename(Path from, Path to) throws IOException {
+      beforeStep();
+      return super.rename(from, to);
+    }
+  }
+
+  /**
+   * Spark replaces partitions through the file system of this path. During the commit, that one
+   * checks the locks.
+   */
+  @Override
+  @SuppressWarnings("serial")
+  public Path stagingDir() {
+    if (lock == null) {
+      return super.stagingDir();
+    }
+    return new Path(super.stagingDir().toUri()) {
+      @Override
+      public FileSystem getFileSystem(Configuration conf) throws IOException {
+        return new CheckedFiles(super.getFileSystem(conf));
+      }
+    };
+  }
+
+  @Override
+  public void abortJob(JobContext job) {
+    if (committer == null) {
+      // Its tasks may have published files.
+      TableVersions.change(
+          Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
+    } else {
+      removeFolders(job);
+    }
+  }
+
+  private FileSystem files(JobContext job) throws IOException {
+    return new Path(table).getFileSystem(job.getConfiguration());
+  }
+
+  private JobFolder folder(JobContext job) throws IOException {
+    return new JobFolder(committer.getJobAttemptPath(job), job.getConfiguration());
+  }
+
+  /** The rows are in the table, or the job has failed already: what is left only takes space. */
+  private void removeFolders(JobContext job) {
+    try {
+      folder(job).remove();
+      files(job).delete(stagingDir(), true);
+      if (replacesPartitions) {
+        // The job's folder was below the staging folder, but its lock was here.
+        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.ALL));
+      }
+    } catch (IOException error) {
+      LOG.warn("cannot remove the temporary files of a write to {}", table, error);
+    }
+  }
+
+  private interface FileAction {
+    void run() throws IOException;
+  }
+
+  private interface FileQuestion<T> {
+    T ask() throws IOException;
+  }
+
+  private static void orThrow(FileAction action) {
+    orThrow(
+        () -> {
+          action.run();
+          return null;
+        });
+  }
+
+  /** Spark's methods declare no exceptions. */
+  private static <T> T orThrow(FileQuestion<T> question) {
+    try {
+      return question.ask();
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+}

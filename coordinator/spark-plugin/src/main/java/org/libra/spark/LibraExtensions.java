@@ -1,0 +1,113 @@
+package org.libra.spark;
+
+import org.apache.spark.SparkContext;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.rights.FileQueryCheck;
+import org.libra.spark.rights.GrantStatements;
+import org.libra.spark.rights.KeepOwner;
+import org.libra.spark.rights.ProcedureCheck;
+import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.rights.SchemaOwner;
+import org.libra.spark.rights.VisibleTables;
+import org.libra.spark.tables.ForgetOldTables;
+import org.libra.spark.tables.ForgetStoredFunctions;
+import org.libra.spark.tables.FreshCachedRows;
+import org.libra.spark.tables.FreshFileLists;
+import org.libra.spark.tables.IgnoredSettings;
+import org.libra.spark.tables.SaveModeAtCommit;
+import org.libra.spark.tables.TableLockRule;
+import org.libra.spark.tables.TableSettings;
+import org.libra.spark.tables.UserInPlan;
+import org.libra.spark.usage.Operations;
+import org.libra.spark.usage.Profiles;
+import scala.Option;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Puts into Spark what several users of one server need: rules for their plans, and settings that
+ * no session can change.
+ */
+final class LibraExtensions {
+  /**
+   * Spark does not count what Parquet's vectored reads read. Without the numbers no pool could
+   * limit them.
+   */
+  private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
+
+  /** Those that have the rules already. All sessions of a server share them. */
+  private static SparkSessionExtensions last;
+
+  private LibraExtensions() {}
+
+  /**
+   * Installs everything, once for each server. To be called before a request can make a session:
+   * the sessions of clients take over the settings of the SparkContext, and the rules of the first
+   * session.
+   *
+   * @return whether the rules are in Spark. Without them nobody's rights can be checked
+   */
+  static synchronized boolean install() {
+    Option<SparkSession> first = SparkSession.getDefaultSession();
+    if (first.isDefined() && first.get().extensions() != last) {
+      installForServer(first.get().extensions(), first.get().sparkContext());
+      // Only now, so that a failure above does not count as an installation.
+      last = first.get().extensions();
+    }
+    return first.isDefined();
+  }
+
+  private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
+    configure(context);
+    Operations.count(context);
+    Profiles.collect(context);
+    extensions.injectParser(
+        (session, parser) -> GrantStatements.addTo(parser, (SparkSession) session));
+    extensions.injectCheckRule(
+        session ->
+            plan -> {
+              RightsCheck.afterAnalysis(plan, (SparkSession) session);
+              return BoxedUnit.UNIT;
+            });
+    extensions.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new FileQueryCheck());
+    extensions.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
+    extensions.injectPostHocResolutionRule(session -> new VisibleTables((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
+    shareTables(extensions);
+  }
+
+  /**
+   * Installs what the program of a batch needs. It works for one user, but its tables are those of
+   * everybody.
+   */
+  static synchronized void installForBatch(
+      SparkSessionExtensions extensions, SparkContext context) {
+    configure(context);
+    shareTables(extensions);
+  }
+
+  private static void configure(SparkContext context) {
+    TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
+    context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
+  }
+
+  /** The rules with which a program sees what others write, and does not harm their writes. */
+  private static void shareTables(SparkSessionExtensions extensions) {
+    extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
+    // Before the others, because it may put them off until the statement has its locks.
+    extensions.injectPlanNormalizationRule(session -> new TableLockRule((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());
+    extensions.injectHintResolutionRule(
+        session -> new ForgetStoredFunctions((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new ForgetOldTables((SparkSession) session));
+    extensions.injectPostHocResolutionRule(
+        session -> FreshFileLists.afterAnalysis((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> FreshFileLists.beforeExecution((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new UserInPlan((SparkSession) session));
+    // After the others, because it needs the plan as Spark's cache sees it.
+    extensions.injectPlanNormalizationRule(session -> new FreshCachedRows((SparkSession) session));
+  }
+}

@@ -1,0 +1,35 @@
+package org.libra.spark;
+
+import java.util.Set;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.mapreduce.JobContext;
+import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
+import org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol;
+import org.libra.spark.tables.TableVersions;
+import scala.collection.immutable.Seq;
+
+/** Tells all servers when a streaming query has written files. */
+public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
+  private static final long serialVersionUID = 1;
+
+  private final String jobId;
+  private final String table;
+
+  /** Called by Spark for each batch. */
+  public StreamCommitProtocol(String jobId, String path) {
+    super(jobId, path);
+    this.jobId = jobId;
+    table = path;
+  }
+
+  /** What tasks get: executors need not have the plug-in. */
+  private Object writeReplace() {
+    return new ManifestFileCommitProtocol(jobId, table);
+  }
+
+  @Override
+  public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
+    TableVersions.change(
+        Set.of(new Path(table)), job.getConfiguration(), () -> super.commitJob(job, tasks));
+  }
+}

@@ -1,0 +1,53 @@
+package org.libra.spark.calls;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.Pool;
+import org.apache.spark.scheduler.Schedulable;
+import org.apache.spark.scheduler.SchedulingMode;
+import org.apache.spark.scheduler.TaskScheduler;
+
+/** Gives the pools of Spark's scheduler the weights that they have in Libra. */
+final class SchedulerPools {
+  private SchedulerPools() {}
+
+  /**
+   * Creates the pools that are missing, and changes the others. Those that Libra does not name
+   * stay.
+   */
+  static void update(JsonNode pools, SparkContext context) {
+    if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
+      return;
+    }
+    TaskScheduler scheduler = context.taskScheduler();
+    // Spark holds this lock whenever it uses the pools.
+    synchronized (scheduler) {
+      for (JsonNode pool : pools) {
+        scala.Enumeration.Value mode =
+            SchedulingMode.withName(pool.path("schedulingMode").asText());
+        int minShare = pool.path("minShare").asInt();
+        replace(
+            scheduler.rootPool(),
+            new Pool(pool.path("name").asText(), mode, minShare, pool.path("weight").asInt()));
+      }
+    }
+  }
+
+  /** Spark's pools cannot be changed. So a new one takes over the jobs of the old one. */
+  private static void replace(Pool root, Pool pool) {
+    Schedulable old = root.schedulableNameToSchedulable().get(pool.name());
+    if (old != null) {
+      boolean isSame =
+          old.weight() == pool.weight()
+              && old.minShare() == pool.minShare()
+              && old.schedulingMode().equals(pool.schedulingMode());
+      if (isSame) {
+        return;
+      }
+      old.schedulableQueue().forEach(pool::addSchedulable);
+      pool.runningTasks_$eq(old.runningTasks());
+      root.removeSchedulable(old);
+    }
+    root.addSchedulable(pool);
+  }
+}

@@ -1,0 +1,85 @@
+package org.libra.spark.common;
+
+import org.apache.spark.QueryContext;
+import org.apache.spark.SparkException;
+import org.apache.spark.package$;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.google_protos.rpc.Code;
+import org.sparkproject.connect.google_protos.rpc.ErrorInfo;
+import org.sparkproject.connect.google_protos.rpc.Status;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.StatusRuntimeException;
+import org.sparkproject.connect.grpc.protobuf.StatusProto;
+import org.sparkproject.connect.protobuf.Any;
+import scala.Option;
+import scala.collection.immutable.Map$;
+
+/** Errors of this plug-in that clients get as they get Spark's own. */
+public final class Errors {
+  private static final Logger LOG = LoggerFactory.getLogger(Errors.class);
+
+  private static final class WithState extends SparkException {
+    private static final long serialVersionUID = 1;
+    private final String sqlState;
+
+    WithState(String errorClass, String sqlState, String message) {
+      super(message, null, Option.apply(errorClass), Map$.MODULE$.empty(), new QueryContext[0]);
+      this.sqlState = sqlState;
+    }
+
+    @Override
+    public String getSqlState() {
+      return sqlState;
+    }
+  }
+
+  private Errors() {}
+
+  /** To be thrown: Spark's code declares no exceptions, so the compiler must not see this one. */
+  public static RuntimeException of(String errorClass, String sqlState, String message) {
+    return unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
+  }
+
+  /** Ends a call that Spark has not seen. The client gets the error as if Spark had thrown it. */
+  public static void close(
+      ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
+    ErrorInfo info =
+        ErrorInfo.newBuilder()
+            .setReason(SparkException.class.getName())
+            .setDomain("org.apache.spark")
+            .putMetadata("classes", "[\"" + SparkException.class.getName() + "\"]")
+            .putMetadata("errorClass", errorClass)
+            .putMetadata("sqlState", sqlState)
+            .build();
+    Status status =
+        Status.newBuilder()
+            .setCode(Code.INTERNAL_VALUE)
+            .setMessage("[" + errorClass + "] " + message)
+            .addDetails(Any.pack(info))
+            .build();
+    StatusRuntimeException error = StatusProto.toStatusRuntimeException(status);
+    call.close(error.getStatus(), error.getTrailers());
+  }
+
+  /**
+   * Ends a call because this Spark lacks a class or method that the plug-in was compiled with.
+   * Libra knows the text.
+   */
+  public static void closeAsUnfit(ServerCall<?, ?> call, LinkageError error) {
+    String spark = "Spark " + package$.MODULE$.SPARK_VERSION();
+    String message =
+        "Libra's plug-in was built for another release than " + spark + " (" + error + ")";
+    LOG.error(message, error);
+    call.close(
+        org.sparkproject.connect.grpc.Status.FAILED_PRECONDITION.withDescription(message),
+        new Metadata());
+  }
+
+  /** Throws any exception as it is. */
+  @SuppressWarnings("unchecked")
+  public static <E extends Exception> RuntimeException unchecked(Exception error) throws E {
+    throw (E) error;
+  }
+}

@@ -1,0 +1,37 @@
+package org.libra.spark.common;
+
+import java.util.List;
+import java.util.function.UnaryOperator;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import scala.Function1;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.runtime.AbstractPartialFunction;
+
+/**
+ * A function that Spark applies to each node of a plan. It returns the node itself to leave it as
+ * it is.
+ */
+public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
+  private final UnaryOperator<T> rewrite;
+
+  public PlanRewrite(UnaryOperator<T> rewrite) {
+    this.rewrite = rewrite;
+  }
+
+  /** All nodes of a plan and of its subqueries. */
+  public static List<LogicalPlan> nodes(LogicalPlan plan) {
+    return CollectionConverters.asJava(
+        plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(node -> node)));
+  }
+
+  @Override
+  public boolean isDefinedAt(T node) {
+    return true;
+  }
+
+  @Override
+  @SuppressWarnings("unchecked")
+  public <A extends T, B> B applyOrElse(A node, Function1<A, B> otherwise) {
+    return (B) rewrite.apply(node);
+  }
+}

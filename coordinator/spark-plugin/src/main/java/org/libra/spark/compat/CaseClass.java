@@ -1,0 +1,57 @@
+package org.libra.spark.compat;
+
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import scala.Product;
+
+/** Creates instances of Spark's case classes. Later versions of Spark add fields to them. */
+public final class CaseClass {
+  private CaseClass() {}
+
+  /** A copy of an instance, with another value in one field. */
+  @SuppressWarnings("unchecked")
+  public static <T extends Product> T copy(T original, String field, Object value) {
+    Map<String, Object> fields = new HashMap<>();
+    for (int i = 0; i < original.productArity(); i++) {
+      fields.put(original.productElementName(i), original.productElement(i));
+    }
+    fields.put(field, value);
+    return create((Class<T>) original.getClass(), fields);
+  }
+
+  /** Creates an instance with these fields. All others get their default values. */
+  public static <T> T create(Class<T> type, Map<String, Object> fields) {
+    Constructor<?> constructor =
+        Arrays.stream(type.getConstructors())
+            .max(Comparator.comparingInt(Constructor::getParameterCount))
+            .orElseThrow();
+    // The parameters of the constructor are the first final fields.
+    List<String> names =
+        Arrays.stream(type.getDeclaredFields())
+            .filter(
+                field ->
+                    Modifier.isFinal(field.getModifiers())
+                        && !Modifier.isStatic(field.getModifiers()))
+            .map(Field::getName)
+            .toList();
+    Object[] arguments = new Object[constructor.getParameterCount()];
+    try {
+      for (int i = 0; i < arguments.length; i++) {
+        arguments[i] =
+            fields.containsKey(names.get(i))
+                ? fields.get(names.get(i))
+                : type.getMethod("$lessinit$greater$default$" + (i + 1)).invoke(null);
+      }
+      return type.cast(constructor.newInstance(arguments));
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException(
+          "this version of Spark has another " + type.getSimpleName(), error);
+    }
+  }
+}

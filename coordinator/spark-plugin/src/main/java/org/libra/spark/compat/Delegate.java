@@ -1,0 +1,50 @@
+package org.libra.spark.compat;
+
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
+import java.util.LinkedHashSet;
+import java.util.Set;
+
+/** Makes objects that do what another one does, except for some methods. */
+public final class Delegate {
+  public interface Handler {
+    /** Answers a call, or passes it on with {@code other}. */
+    Object handle(Method method, Object[] arguments, Call other) throws Throwable;
+  }
+
+  public interface Call {
+    Object run() throws Throwable;
+  }
+
+  private Delegate() {}
+
+  /** It has all public interfaces of the other object. */
+  @SuppressWarnings("unchecked")
+  public static <T> T of(T other, Handler handler) {
+    Set<Class<?>> interfaces = new LinkedHashSet<>();
+    for (Class<?> type = other.getClass(); type != null; type = type.getSuperclass()) {
+      for (Class<?> candidate : type.getInterfaces()) {
+        if (Modifier.isPublic(candidate.getModifiers())) {
+          interfaces.add(candidate);
+        }
+      }
+    }
+    return (T)
+        Proxy.newProxyInstance(
+            // That of the other object: it may come from a jar that this class does not see.
+            other.getClass().getClassLoader(),
+            interfaces.toArray(Class<?>[]::new),
+            (proxy, method, arguments) ->
+                handler.handle(method, arguments, () -> call(other, method, arguments)));
+  }
+
+  private static Object call(Object other, Method method, Object[] arguments) throws Throwable {
+    try {
+      return method.invoke(other, arguments);
+    } catch (InvocationTargetException failed) {
+      throw failed.getCause();
+    }
+  }
+}

@@ -1,0 +1,70 @@
+package org.libra.spark.compat;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.ArrayList;
+import java.util.List;
+import org.apache.spark.sql.connector.catalog.CatalogManager;
+import scala.Option;
+import scala.Product;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * The schemas in which a session looks for names, after {@code SET PATH}. Each entry is the name of
+ * a schema in parts. An empty one stands for the current schema.
+ *
+ * <p>Methods and classes are found by their names, because Spark 4.1 has no path.
+ */
+public final class SessionPath {
+  private static final String ENTRY = CatalogManager.class.getName() + "$LiteralPathEntry";
+  private static final String CURRENT_SCHEMA =
+      CatalogManager.class.getName() + "$CurrentSchemaEntry$";
+
+  private SessionPath() {}
+
+  /** Null if the session has set no path. */
+  public static List<List<?>> of(CatalogManager catalogs) {
+    Option<?> path;
+    try {
+      path = (Option<?>) catalogs.getClass().getMethod("storedSessionPathEntries").invoke(catalogs);
+    } catch (ReflectiveOperationException hasNoPaths) {
+      return null;
+    }
+    if (path.isEmpty()) {
+      return null;
+    }
+    List<List<?>> entries = new ArrayList<>();
+    for (Object entry : CollectionConverters.asJava((Seq<?>) path.get())) {
+      Product fields = (Product) entry;
+      entries.add(
+          fields.productArity() == 0
+              ? List.of()
+              : CollectionConverters.asJava((Seq<?>) fields.productElement(0)));
+    }
+    return entries;
+  }
+
+  /** Sets the path that {@link #of} has returned. JSON's null removes it. */
+  public static void set(CatalogManager catalogs, JsonNode path)
+      throws ReflectiveOperationException {
+    if (path.isNull()) {
+      catalogs.getClass().getMethod("clearSessionPath").invoke(catalogs);
+      return;
+    }
+    List<Object> entries = new ArrayList<>();
+    for (JsonNode entry : path) {
+      List<String> parts = new ArrayList<>();
+      entry.forEach(part -> parts.add(part.asText()));
+      entries.add(
+          parts.isEmpty()
+              ? Class.forName(CURRENT_SCHEMA).getField("MODULE$").get(null)
+              : Class.forName(ENTRY)
+                  .getConstructor(Seq.class)
+                  .newInstance(CollectionConverters.asScala(parts).toSeq()));
+    }
+    catalogs
+        .getClass()
+        .getMethod("setSessionPath", Seq.class)
+        .invoke(catalogs, CollectionConverters.asScala(entries).toSeq());
+  }
+}

@@ -1,0 +1,61 @@
+package org.libra.spark.compat;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.spark.package$;
+
+/**
+ * Compares the Spark that this jar was built for with the Spark that runs.
+ *
+ * <p>The plug-in uses internal classes of Spark, which change between minor versions. So a jar fits
+ * only one minor version, with its patch releases and the builds of vendors.
+ */
+public final class SparkVersion {
+  private static final Pattern MINOR = Pattern.compile("\\d+\\.\\d+");
+
+  private SparkVersion() {}
+
+  /** Returns the minor version of Spark that this jar was built for, such as {@code 4.3}. */
+  public static String builtFor() {
+    try (InputStream file = SparkVersion.class.getResourceAsStream("build.properties")) {
+      if (file == null) {
+        throw new IllegalStateException(
+            "Libra's plug-in lacks build.properties: build it with build.sh or Maven");
+      }
+      Properties build = new Properties();
+      build.load(file);
+      return minor(build.getProperty("spark.version"));
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+
+  /** Returns the full version of the Spark that runs, such as {@code 4.1.0-amzn-0}. */
+  public static String running() {
+    return package$.MODULE$.SPARK_VERSION();
+  }
+
+  /** Returns one sentence for the operator if this jar does not fit the Spark that runs. */
+  public static Optional<String> mismatch() {
+    return mismatch(builtFor(), running());
+  }
+
+  static Optional<String> mismatch(String builtFor, String running) {
+    if (minor(running).equals(builtFor)) {
+      return Optional.empty();
+    }
+    return Optional.of(
+        "Libra's plug-in was built for Spark %s, but this is Spark %s: use the plug-in's jar for Spark %s, or build one with coordinator/spark-plugin/build.sh."
+            .formatted(builtFor, running, minor(running)));
+  }
+
+  private static String minor(String version) {
+    Matcher start = MINOR.matcher(version);
+    return start.lookingAt() ? start.group() : version;
+  }
+}

@@ -1,0 +1,73 @@
+package org.libra.spark.grants;
+
+import com.fasterxml.jackson.databind.node.ObjectNode;
+
+/** A right that a plan needs. */
+public record RequiredRight(Caller caller, Right right, Securable object) {
+  /** As in "bob may not …". */
+  public String text() {
+    String name = object.fullName();
+    return switch (object.kind()) {
+      case COMMAND -> "run " + name;
+      case CODE ->
+          right == Right.CODE ? "run code of their own in Spark" : "grant or revoke the right CODE";
+      case PATH ->
+          right != Right.PATH
+              ? "grant or revoke rights on " + name
+              : (name.matches("[^:]+:/.*") ? "read or write the files at " : "use the data source ")
+                  + name;
+      case TABLE -> onTable(name);
+      case SCHEMA -> inContainer("tables, views or functions", "the schema " + name);
+      case CATALOG -> inContainer("schemas", "the catalog " + name);
+    };
+  }
+
+  private String onTable(String table) {
+    return switch (right) {
+      case SELECT -> "read " + table;
+      case MODIFY -> "change the rows of " + table;
+      default -> "alter, replace or drop " + table + ", or grant rights on it";
+    };
+  }
+
+  private String inContainer(String content, String container) {
+    return switch (right) {
+      case SELECT -> "read the tables of " + container;
+      case MODIFY -> "change the tables of " + container;
+      case CREATE -> "create " + content + " in " + container;
+      default -> "manage " + container;
+    };
+  }
+
+  /**
+   * Whether a grant can meet this need. Otherwise the user needs another token, or must be an
+   * administrator.
+   */
+  public boolean isGrantable() {
+    boolean isForAdministrators =
+        object.kind() == Securable.Kind.COMMAND
+            || (right == Right.OWN
+                && (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE));
+    return !isForAdministrators
+        && !caller.name().isEmpty()
+        && (!caller.isReader() || right == Right.SELECT);
+  }
+
+  /** The statement that meets this need, if it {@link #isGrantable}. */
+  public String grant() {
+    String name = object.fullName();
+    String on =
+        switch (object.kind()) {
+          case CODE -> "";
+          case PATH ->
+              name.contains("'") ? " ON PATH " + Securable.quoted(name) : " ON '" + name + "'";
+          default -> " ON " + object;
+        };
+    String user = caller.name().equals("group") ? "`group`" : Securable.quoted(caller.name());
+    return "GRANT " + right + on + " TO " + user;
+  }
+
+  public void write(ObjectNode json) {
+    new Grants.Grant(right, object, caller.name()).write(json);
+  }
+}

@@ -1,0 +1,17 @@
+package org.libra.spark.grants;
+
+/** What a grant allows. */
+public enum Right {
+  /** Read a table, view or schema. */
+  SELECT,
+  /** Add, change and delete rows. */
+  MODIFY,
+  /** Create tables, views and functions in a schema, or schemas in a catalog. */
+  CREATE,
+  /** Everything: also change, drop and grant. */
+  OWN,
+  /** Read and write files below a path, or another source of data. */
+  PATH,
+  /** Run code of one's own inside Spark: Python functions, jars, scripts. */
+  CODE
+}

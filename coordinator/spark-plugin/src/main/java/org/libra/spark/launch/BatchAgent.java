@@ -1,0 +1,58 @@
+package org.libra.spark.launch;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.jar.Attributes;
+import java.util.jar.JarEntry;
+import java.util.jar.JarOutputStream;
+import java.util.jar.Manifest;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+
+/**
+ * A Java agent that prepares the main thread of a batch's program. It runs before {@code
+ * spark-submit}, so it also works for programs without a SparkContext.
+ *
+ * <p>The JVM gets only this one class, so it must not use other classes of the plug-in.
+ */
+public final class BatchAgent implements Thread.UncaughtExceptionHandler {
+  /** The environment variable with the name of the batch's user. */
+  public static final String USER = "SPARK_LIBRA_USER";
+
+  private BatchAgent() {}
+
+  /** The JVM calls this in the main thread. */
+  public static void premain(String arguments) {
+    Thread.currentThread().setUncaughtExceptionHandler(new BatchAgent());
+    // All threads inherit the user from the main thread, also those that serve Python.
+    CurrentUserContext.CURRENT_USER().set(System.getenv(USER));
+  }
+
+  /**
+   * The program has failed. Without an exit, any thread that it has left would keep the batch
+   * running.
+   */
+  @Override
+  public void uncaughtException(Thread main, Throwable error) {
+    try {
+      main.getThreadGroup().uncaughtException(main, error);
+    } finally {
+      System.exit(1);
+    }
+  }
+
+  /** Writes the agent's jar. Returns the option for the JVM, quoted for {@code spark-submit}. */
+  public static String write(Path jar) throws IOException {
+    Manifest manifest = new Manifest();
+    manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
+    manifest.getMainAttributes().putValue("Premain-Class", BatchAgent.class.getName());
+    String entry = BatchAgent.class.getName().replace('.', '/') + ".class";
+    try (JarOutputStream out = new JarOutputStream(Files.newOutputStream(jar), manifest);
+        InputStream in = BatchAgent.class.getResourceAsStream("/" + entry)) {
+      out.putNextEntry(new JarEntry(entry));
+      in.transferTo(out);
+    }
+    return "\"-javaagent:" + jar.toString().replace("\\", "\\\\").replace("\"", "\\\"") + "\"";
+  }
+}

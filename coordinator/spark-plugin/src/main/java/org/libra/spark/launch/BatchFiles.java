@@ -1,0 +1,221 @@
+package org.libra.spark.launch;
+
+import java.io.File;
+import java.io.IOException;
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.spark.SparkConf;
+import org.apache.spark.deploy.SparkHadoopUtil;
+import org.apache.spark.util.DependencyUtils;
+import org.apache.spark.util.Utils;
+
+/**
+ * Puts the files and archives of a batch into the working folder of its program, as YARN does in
+ * cluster mode. In client mode, {@code spark-submit} does not do that. And only on YARN it renames
+ * a file such as {@code a.conf#b.conf}.
+ *
+ * <p>Downloads and archives need Spark's settings and memory. So {@link #main} handles them, in a
+ * process of its own.
+ */
+public final class BatchFiles {
+  private static final String FILES = "--files";
+  private static final String ARCHIVES = "--archives";
+  private static final Set<String> LOCAL_SCHEMES = Set.of("file", "local");
+
+  /** The folder for downloads and archives, beside the working folder. */
+  static final String STORE = "files";
+
+  private final Path work;
+
+  /** The arguments of {@code spark-submit}. Options with their values come first. */
+  private final List<String> arguments;
+
+  public BatchFiles(Path work, List<String> arguments) {
+    this.work = work;
+    this.arguments = new ArrayList<>(arguments);
+  }
+
+  /**
+   * An entry of a list of files.
+   *
+   * @param alias the name after {@code #}; empty if there is none
+   */
+  private record Entry(URI source, String alias) {
+    static Entry of(String text, Path work) {
+      String[] parts = text.trim().split("#", 2);
+      boolean isUrl = parts[0].split("/", 2)[0].contains(":");
+      URI source =
+          isUrl
+              ? URI.create(parts[0].replace(" ", "%20"))
+              : work.resolve(parts[0]).toFile().toURI();
+      return new Entry(
+          source, parts.length == 1 ? "" : isUrl ? parts[1].replace("%20", " ") : parts[1]);
+    }
+
+    /** The name in the working folder. */
+    String name() {
+      return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias)
+          .getName();
+    }
+
+    /** Returns the path of the file on this machine, or null if the file must be downloaded. */
+    Path local() {
+      return LOCAL_SCHEMES.contains(source.getScheme()) && source.getPath() != null
+          ? Path.of(source.getPath())
+          : null;
+    }
+
+    /**
+     * Whether one file or folder can be put into the working folder. Spark expands patterns, and
+     * reports missing files.
+     */
+    boolean isSingle() {
+      return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
+    }
+
+    String url() {
+      try {
+        return source + (alias.isEmpty() ? "" : new URI(null, null, alias).toString());
+      } catch (URISyntaxException impossible) {
+        throw new IllegalStateException(impossible);
+      }
+    }
+  }
+
+  /**
+   * Puts the files of this machine in place. Returns the arguments for {@link #main}; empty if
+   * nothing is left to do.
+   */
+  public List<String> placeLocalFiles() throws IOException {
+    List<String> rest = new ArrayList<>();
+    for (String text : list(FILES)) {
+      Entry file = Entry.of(text, work);
+      if (file.isSingle() && !isPlaced(file)) {
+        if (file.local() == null) {
+          rest.addAll(List.of(FILES, file.url()));
+        } else if (file.alias().isEmpty() || Files.isDirectory(file.local())) {
+          Files.createSymbolicLink(work.resolve(file.name()), file.local());
+        } else {
+          // Spark would follow a link, and use the name of its target.
+          Files.copy(file.local(), work.resolve(file.name()));
+        }
+      }
+    }
+    List<String> archives = new ArrayList<>();
+    for (String text : list(ARCHIVES)) {
+      Entry archive = makeRoom(Entry.of(text, work));
+      archives.add(archive.url());
+      if (archive.isSingle() && !isPlaced(archive)) {
+        rest.addAll(List.of(ARCHIVES, archive.url()));
+      }
+    }
+    replace(ARCHIVES, archives);
+    return rest;
+  }
+
+  /**
+   * An uploaded archive can have the name of its folder. It then moves away, unless the program
+   * needs it as a file too.
+   */
+  private Entry makeRoom(Entry archive) throws IOException {
+    Path target = work.resolve(archive.name());
+    boolean isAlsoFile =
+        List.of(FILES, "--jars", "--py-files").stream()
+            .anyMatch(option -> list(option).contains(archive.name()));
+    if (!target.equals(archive.local()) || isAlsoFile || !Files.isRegularFile(target)) {
+      return archive;
+    }
+    Path moved = Files.createDirectories(work.resolveSibling(STORE)).resolve(archive.name());
+    Files.move(target, moved, StandardCopyOption.REPLACE_EXISTING);
+    return new Entry(moved.toFile().toURI(), archive.alias());
+  }
+
+  /**
+   * The arguments of {@code spark-submit}. Call this when all files are in place: executors get the
+   * renamed ones.
+   */
+  public List<String> arguments() {
+    List<String> files = new ArrayList<>();
+    for (String text : list(FILES)) {
+      Entry file = Entry.of(text, work);
+      boolean isRenamed = !file.alias().isEmpty() && isPlaced(file);
+      files.add(isRenamed ? work.resolve(file.name()).toFile().toURI().toString() : text);
+    }
+    replace(FILES, files);
+    return arguments;
+  }
+
+  private boolean isPlaced(Entry entry) {
+    return Files.exists(work.resolve(entry.name()), LinkOption.NOFOLLOW_LINKS);
+  }
+
+  /** The position of an option's value; -1 if there is no such option. */
+  private int position(String option) {
+    for (int i = 0; i + 1 < arguments.size() && arguments.get(i).startsWith("--"); i += 2) {
+      if (arguments.get(i).equals(option)) {
+        return i + 1;
+      }
+    }
+    return -1;
+  }
+
+  private List<String> list(String option) {
+    int at = position(option);
+    return at < 0
+        ? List.of()
+        : List.of(arguments.get(at).split(",")).stream().filter(it -> !it.isBlank()).toList();
+  }
+
+  private void replace(String option, List<String> files) {
+    if (!files.isEmpty()) {
+      arguments.set(position(option), String.join(",", files));
+    }
+  }
+
+  /**
+   * Downloads files and unpacks archives. {@code spark-submit} runs this in the working folder.
+   *
+   * @param args pairs of {@code --files} or {@code --archives}, and a URL
+   */
+  public static void main(String[] args) throws IOException {
+    SparkConf conf = new SparkConf();
+    Configuration hadoop = SparkHadoopUtil.get().newConfiguration(conf);
+    Path work = Path.of("").toAbsolutePath();
+    Path store = Files.createDirectories(work.resolveSibling(STORE));
+    int exitCode = 0;
+    for (int i = 0; i < args.length; i += 2) {
+      Entry entry = Entry.of(args[i + 1], work);
+      try {
+        Path folder = Files.createTempDirectory(store, null);
+        Path file = entry.local();
+        if (file == null) {
+          file =
+              Path.of(
+                  URI.create(
+                      DependencyUtils.downloadFile(
+                          entry.source().toString(), folder.toFile(), conf, hadoop)));
+        }
+        if (args[i].equals(ARCHIVES)) {
+          Path unpacked = Files.createTempDirectory(store, null);
+          Utils.unpack(file.toFile(), unpacked.toFile());
+          file = unpacked;
+        }
+        // In one step, so that the program never finds a part of it.
+        Files.move(file, work.resolve(entry.name()));
+      } catch (Exception error) {
+        System.err.println(
+            BatchLog.NOTE + entry.name() + " is not in the working folder: " + error);
+        exitCode = 1;
+      }
+    }
+    System.exit(exitCode);
+  }
+}

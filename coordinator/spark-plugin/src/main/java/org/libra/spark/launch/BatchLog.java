@@ -1,0 +1,166 @@
+package org.libra.spark.launch;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.IOException;
+import java.io.RandomAccessFile;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.libra.spark.launch.BatchProgram.Clock;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Copies the output of a batch to the nodes of Libra that keep it.
+ *
+ * <p>Each copy is made from the file on this machine. So a node that comes later gets the whole log
+ * too.
+ */
+public final class BatchLog {
+  /** Begins the lines that Libra itself writes into a log. */
+  static final String NOTE = "[Libra] ";
+
+  private static final Logger LOG = LoggerFactory.getLogger(BatchLog.class);
+  private static final int MAX_CHUNK = 1 << 20;
+  private static final int CONFLICT = 409;
+
+  /**
+   * After this time, the next node has its turn. So a slow node does not hold up the others, or the
+   * reports.
+   */
+  private static final long TURN_MS = 5_000;
+
+  /**
+   * What the file may have in addition to the part that is kept. Its end has the reason of a
+   * failure.
+   */
+  private static final long MAX_REST = 16 << 20;
+
+  private final Path file;
+  private final String path;
+  private final Coordinators coordinators;
+  private final byte[] chunk = new byte[MAX_CHUNK];
+
+  /** The REST URLs of the nodes that keep the log, by their ids. */
+  private volatile Map<Integer, String> nodes = Map.of();
+
+  private volatile long maxLength = Long.MAX_VALUE;
+
+  /** The file can be shorter than this, if it was {@linkplain #keepShort shortened}. */
+  private volatile long written;
+
+  /** How many bytes each node has. */
+  private final Map<Integer, Long> stored = new HashMap<>();
+
+  /**
+   * @param path of the batch on each node
+   */
+  public BatchLog(Path file, String path, Coordinators coordinators) {
+    this.file = file;
+    this.path = path + "/log?offset=";
+    this.coordinators = coordinators;
+  }
+
+  /** Takes over which nodes keep the log, and its maximum length, from the answer to a report. */
+  public void follow(JsonNode answer) {
+    Map<Integer, String> named = new HashMap<>();
+    answer
+        .path("logNodes")
+        .forEach(node -> named.put(node.path("id").asInt(), node.path("url").asText()));
+    if (!named.isEmpty()) {
+      nodes = named;
+    }
+    maxLength = answer.path("maxLogBytes").asLong(maxLength);
+  }
+
+  /** The length of the part that Libra keeps. */
+  public long length() {
+    return Math.min(file.toFile().length(), maxLength);
+  }
+
+  /** How much the program has written. */
+  public long written() {
+    written = Math.max(written, file.toFile().length());
+    return written;
+  }
+
+  /** The nodes that have all of it. */
+  public synchronized List<Integer> copies() {
+    long length = length();
+    return nodes.keySet().stream()
+        .filter(node -> stored.getOrDefault(node, 0L) >= length)
+        .sorted()
+        .toList();
+  }
+
+  /** Sends what is new. Returns whether each node has all of it. */
+  public synchronized boolean send() {
+    Map<Integer, String> receivers = nodes;
+    for (Map.Entry<Integer, String> node : receivers.entrySet()) {
+      try {
+        send(node.getKey(), node.getValue());
+      } catch (IOException | InterruptedException | RuntimeException error) {
+        LOG.debug("node {} does not take the log", node.getKey(), error);
+      }
+    }
+    return copies().size() == receivers.size() && !receivers.isEmpty();
+  }
+
+  private void send(int node, String url) throws IOException, InterruptedException {
+    long since = Clock.now();
+    try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
+      while (Clock.now() - since < TURN_MS) {
+        long offset = stored.getOrDefault(node, 0L);
+        int length = (int) Math.min(chunk.length, length() - offset);
+        if (length <= 0) {
+          return;
+        }
+        log.seek(offset);
+        log.readFully(chunk, 0, length);
+        Coordinators.Stored answer = coordinators.put(url + path + offset, chunk, length);
+        boolean isGap = answer.status() == CONFLICT && answer.body().has("length");
+        if (answer.status() != 200 && !isGap) {
+          throw new IOException("HTTP status " + answer.status());
+        }
+        long has = answer.body().path("length").asLong();
+        stored.put(node, has);
+        if (has == offset) {
+          throw new IOException("it has taken none of " + length + " bytes");
+        }
+      }
+    }
+  }
+
+  /**
+   * Keeps the file from filling the disk. The program appends to it all the time, so only its end
+   * can be cut off.
+   */
+  public void keepShort() {
+    if (file.toFile().length() - maxLength > MAX_REST) {
+      try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "rw")) {
+        log.setLength(maxLength);
+      } catch (IOException error) {
+        LOG.warn("cannot shorten {}", file, error);
+      }
+    }
+  }
+
+  /** The end of the output, without a line that is cut off. */
+  public List<String> lastLines(int maxBytes) {
+    try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
+      long start = Math.max(0, log.length() - maxBytes);
+      byte[] end = new byte[(int) (log.length() - start)];
+      log.seek(start);
+      log.readFully(end);
+      List<String> lines =
+          new ArrayList<>(new String(end, StandardCharsets.UTF_8).lines().toList());
+      return start > 0 && lines.size() > 1 ? lines.subList(1, lines.size()) : lines;
+    } catch (IOException error) {
+      LOG.warn("cannot read {}", file, error);
+      return List.of();
+    }
+  }
+}

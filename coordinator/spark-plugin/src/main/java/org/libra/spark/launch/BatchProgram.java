@@ -1,0 +1,333 @@
+package org.libra.spark.launch;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.file.StandardOpenOption.APPEND;
+import static java.nio.file.StandardOpenOption.CREATE;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.File;
+import java.io.IOException;
+import java.io.OutputStream;
+import java.io.UncheckedIOException;
+import java.lang.ProcessBuilder.Redirect;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The program of a batch, which runs as a process of its own beside the driver.
+ *
+ * <p>A shell script is its parent, and keeps the exit code in a file. So the end of the program is
+ * known even if the driver is killed. All files are in the folder of the batch: the program's
+ * working directory, its output and its exit code.
+ */
+public final class BatchProgram {
+  private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
+
+  /**
+   * Runs the program, whose command line is in the arguments. It starts no other process, because
+   * end() would kill that too.
+   */
+  private static final String SCRIPT =
+      """
+      echo $$ >pid
+      cd program && "$@" >>../log 2>&1
+      echo $? >../exit
+      """;
+
+  /** All that a batch has in its folder. The mark is deleted last. */
+  private static final List<String> FILES =
+      List.of(
+          "program",
+          BatchFiles.STORE,
+          "files.log",
+          "agent.jar",
+          "conf",
+          "log",
+          "pid",
+          "exit",
+          "application",
+          "driver.log",
+          "driver.out",
+          "started");
+
+  /** Variables that belong to the driver. */
+  private static final List<String> HIDDEN =
+      List.of(Coordinators.SECRET, Coordinators.CERTIFICATES);
+
+  private static final long POLL_MS = 50;
+
+  /** After this time without the script's process, it will not write an exit code any more. */
+  private static final long EXIT_CODE_WITHIN_MS = 2_000;
+
+  /** On a busy machine, the script can take this long until it has written its process id. */
+  private static final long PROCESS_ID_WITHIN_MS = 60_000;
+
+  /** How long the program may take to end after SIGTERM. */
+  private static final long END_WITHIN_MS = 10_000;
+
+  /** The exit code of a program whose end nobody has seen. */
+  public static final int LOST = -1;
+
+  private final Path folder;
+
+  /** The script's process; null if an earlier driver has started it. */
+  private final Process started;
+
+  private BatchProgram(Path folder, Process started) {
+    this.folder = folder;
+    this.started = started;
+  }
+
+  /** The program's working directory. */
+  static Path workFolder(Path folder) {
+    return folder.resolve("program");
+  }
+
+  /**
+   * Creates an empty working directory. A driver that was killed before the program's start may
+   * have left files.
+   */
+  public static Path newWorkFolder(Path folder) throws IOException {
+    delete(workFolder(folder));
+    return Files.createDirectories(workFolder(folder));
+  }
+
+  /** Standard output and standard error of the program. */
+  public static Path log(Path folder) {
+    return folder.resolve("log");
+  }
+
+  /**
+   * Writes Spark's settings into a file that only this user can read. Some are secrets, and
+   * arguments are public.
+   */
+  public static Path conf(Path folder, JsonNode settings) throws IOException {
+    Properties conf = new Properties();
+    settings
+        .properties()
+        .forEach(setting -> conf.setProperty(setting.getKey(), setting.getValue().asText()));
+    Path file = folder.resolve("conf");
+    Files.deleteIfExists(file);
+    Files.createFile(
+        file, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+    try (OutputStream out = Files.newOutputStream(file)) {
+      conf.store(out, null);
+    }
+    return file;
+  }
+
+  /** The program that an earlier driver in this folder has started; null if it has started none. */
+  public static BatchProgram ofKilledDriver(Path folder) {
+    return Files.exists(mark(folder)) ? new BatchProgram(folder, null) : null;
+  }
+
+  /** Exists from the moment before the program starts. With it, nobody starts the program again. */
+  private static Path mark(Path folder) {
+    return folder.resolve("started");
+  }
+
+  /**
+   * @param environment what the program gets in addition to this process's own variables
+   */
+  public static BatchProgram start(
+      Path folder, List<String> command, Map<String, String> environment) throws IOException {
+    ProcessBuilder builder = new ProcessBuilder("sh", "-c", SCRIPT, "libra-batch");
+    builder.command().addAll(command);
+    builder.directory(folder.toFile());
+    builder.redirectOutput(Redirect.DISCARD).redirectError(Redirect.DISCARD);
+    isolate(builder, folder, environment);
+    Files.createFile(mark(folder));
+    return new BatchProgram(folder, builder.start());
+  }
+
+  /**
+   * Runs a command in the working folder before the program, until it ends or the batch must stop.
+   * The log gets the command's output only if it fails.
+   */
+  public static void prepare(
+      Path folder, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
+      throws IOException, InterruptedException {
+    Path output = folder.resolve("files.log");
+    ProcessBuilder builder = new ProcessBuilder(command).directory(workFolder(folder).toFile());
+    builder.redirectErrorStream(true).redirectOutput(output.toFile());
+    isolate(builder, folder, environment);
+    Process process = builder.start();
+    while (!process.waitFor(POLL_MS, TimeUnit.MILLISECONDS)) {
+      if (isStopped.getAsBoolean()) {
+        Stream.concat(process.descendants(), Stream.of(process.toHandle()))
+            .toList()
+            .forEach(ProcessHandle::destroyForcibly);
+        return;
+      }
+    }
+    if (process.exitValue() != 0) {
+      try (OutputStream log = Files.newOutputStream(log(folder), CREATE, APPEND)) {
+        Files.copy(output, log);
+      }
+    }
+  }
+
+  /** Writes a line of Libra into the log. */
+  public static void note(Path folder, String line) throws IOException {
+    Files.writeString(log(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
+  }
+
+  /** Gives a process the program's environment, without the driver's secret and input. */
+  private static void isolate(
+      ProcessBuilder builder, Path folder, Map<String, String> environment) {
+    builder.redirectInput(new File("/dev/null"));
+    builder.environment().keySet().removeAll(HIDDEN);
+    builder.environment().putAll(environment);
+    builder.environment().put(BatchListener.FOLDER, folder.toString());
+  }
+
+  /**
+   * Waits until all processes have ended. Returns the exit code; 128 + n if signal n has ended the
+   * program; {@link #LOST}.
+   */
+  public int await() {
+    int exitCode = awaitExitCode();
+    // Python can outlive its JVM.
+    end();
+    return exitCode;
+  }
+
+  private int awaitExitCode() {
+    long goneSince = 0;
+    while (true) {
+      Optional<Long> exitCode = number("exit");
+      if (exitCode.isPresent()) {
+        return exitCode.get().intValue();
+      }
+      if (process() != null) {
+        goneSince = 0;
+      } else if (goneSince == 0) {
+        goneSince = Clock.now();
+      } else if (Clock.now() - goneSince
+          > (hasBegun() ? EXIT_CODE_WITHIN_MS : PROCESS_ID_WITHIN_MS)) {
+        return LOST;
+      }
+      Clock.sleep(POLL_MS);
+    }
+  }
+
+  /**
+   * The number that the script has written into this file; empty if it has not written the whole
+   * line yet.
+   */
+  private Optional<Long> number(String file) {
+    try {
+      return Optional.of(Files.readString(folder.resolve(file)))
+          .filter(it -> it.endsWith("\n"))
+          .map(String::trim)
+          .map(Long::valueOf);
+    } catch (IOException notWritten) {
+      return Optional.empty();
+    }
+  }
+
+  /** Whether the script's process is known. */
+  private boolean hasBegun() {
+    return started != null || number("pid").isPresent();
+  }
+
+  /**
+   * The script's process, which waits for the program; null if it has ended, or is not known yet.
+   */
+  private ProcessHandle process() {
+    if (started != null) {
+      return started.isAlive() ? started.toHandle() : null;
+    }
+    return number("pid").flatMap(ProcessHandle::of).filter(ProcessHandle::isAlive).orElse(null);
+  }
+
+  /** Ends all processes of the program: asks them first, and then kills them. */
+  public synchronized void end() {
+    List<ProcessHandle> all = processes();
+    if (all.isEmpty()) {
+      return;
+    }
+    LOG.info("ending {} processes of the batch", all.size());
+    // Spark does not pass the signal on to Python.
+    all.forEach(ProcessHandle::destroy);
+    long until = Clock.now() + END_WITHIN_MS;
+    while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.now() < until) {
+      Clock.sleep(POLL_MS);
+    }
+    Stream.concat(all.stream(), processes().stream()).forEach(ProcessHandle::destroyForcibly);
+  }
+
+  /** All processes of the program, also those whose parent has ended. The script is excluded. */
+  private List<ProcessHandle> processes() {
+    if (!hasBegun()) {
+      // Without its id, the script cannot be told from the program.
+      return List.of();
+    }
+    ProcessHandle script = process();
+    // After the script's end, another process may have its id.
+    boolean isRunning = script != null && number("exit").isEmpty();
+    Stream<ProcessHandle> descendants = isRunning ? script.descendants() : Stream.empty();
+    Stream<ProcessHandle> byEnvironment =
+        ProcessHandle.allProcesses().filter(this::hasInheritedFolder);
+    return Stream.concat(descendants, byEnvironment)
+        .filter(it -> !it.equals(script))
+        .distinct()
+        .toList();
+  }
+
+  /** Whether the environment of the process names this batch's folder. This works only on Linux. */
+  private boolean hasInheritedFolder(ProcessHandle process) {
+    try {
+      byte[] environment =
+          Files.readAllBytes(Path.of("/proc", Long.toString(process.pid()), "environ"));
+      return List.of(new String(environment, UTF_8).split("\0"))
+          .contains(BatchListener.FOLDER + "=" + folder);
+    } catch (IOException notReadable) {
+      return false;
+    }
+  }
+
+  /** Deletes the files of a program that has ended, and the folder if it is empty then. */
+  public static void clean(Path folder) {
+    FILES.forEach(name -> delete(folder.resolve(name)));
+    // This fails in a folder of Spark's worker, which has files of its own.
+    folder.toFile().delete();
+  }
+
+  private static void delete(Path fileOrFolder) {
+    try (Stream<Path> all = Files.walk(fileOrFolder)) {
+      all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
+    } catch (IOException | UncheckedIOException noSuchFile) {
+      LOG.debug("nothing to delete", noSuchFile);
+    }
+  }
+
+  /** The time for measuring intervals, and pauses. */
+  public static final class Clock {
+    private Clock() {}
+
+    /** Milliseconds. */
+    public static long now() {
+      return TimeUnit.NANOSECONDS.toMillis(System.nanoTime());
+    }
+
+    public static void sleep(long ms) {
+      try {
+        Thread.sleep(ms);
+      } catch (InterruptedException stopped) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+}

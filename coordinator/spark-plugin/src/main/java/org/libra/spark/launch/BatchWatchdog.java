@@ -1,0 +1,73 @@
+package org.libra.spark.launch;
+
+import java.io.IOException;
+import java.io.OutputStream;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A shell script that starts a new driver if this one is killed. The new driver has the same name,
+ * so Libra treats it as the same driver.
+ */
+public final class BatchWatchdog {
+  private static final Logger LOG = LoggerFactory.getLogger(BatchWatchdog.class);
+
+  /**
+   * Standard input is a pipe from the driver. A line means that the driver has done its work. If
+   * the pipe closes without a line, the driver was killed. The arguments are those of the new
+   * driver.
+   */
+  private static final String SCRIPT =
+      """
+      read -r _ && exit
+      exec </dev/null
+      for _ in 1 2 3 4 5 6 7 8 9 10; do
+        "$SPARK_LIBRA_JAVA" -Xmx64m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$SPARK_LIBRA_CLASS_PATH" "$@" && exit
+        sleep 1
+      done
+      """;
+
+  private final OutputStream pipe;
+
+  private BatchWatchdog(OutputStream pipe) {
+    this.pipe = pipe;
+  }
+
+  /** Starts the script. Without one, a killed driver is not replaced. */
+  public static BatchWatchdog start(
+      Path folder, String classPath, Class<?> driver, List<String> nextDriver) {
+    ProcessBuilder builder =
+        new ProcessBuilder("sh", "-c", SCRIPT, "libra-guard", driver.getName());
+    builder.command().addAll(nextDriver);
+    builder.directory(folder.toFile());
+    builder.redirectErrorStream(true).redirectOutput(folder.resolve("driver.log").toFile());
+    Map<String, String> environment = builder.environment();
+    environment.put(
+        "SPARK_LIBRA_JAVA", Path.of(System.getProperty("java.home"), "bin", "java").toString());
+    environment.put("SPARK_LIBRA_CLASS_PATH", classPath);
+    try {
+      return new BatchWatchdog(builder.start().getOutputStream());
+    } catch (IOException error) {
+      LOG.warn("nothing replaces this driver if it is killed", error);
+      return none();
+    }
+  }
+
+  /** For a driver that such a script has started: the script waits for its end. */
+  public static BatchWatchdog none() {
+    return new BatchWatchdog(OutputStream.nullOutputStream());
+  }
+
+  /** Ends the script. From now on no driver follows this one. */
+  public void release() {
+    try {
+      pipe.write('\n');
+      pipe.close();
+    } catch (IOException scriptWasKilled) {
+      LOG.debug("nobody waits for the end of this driver", scriptWasKilled);
+    }
+  }
+}

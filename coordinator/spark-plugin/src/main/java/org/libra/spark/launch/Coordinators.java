@@ -1,0 +1,223 @@
+package org.libra.spark.launch;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse;
+import java.net.http.HttpResponse.BodyHandler;
+import java.net.http.HttpResponse.BodyHandlers;
+import java.net.http.HttpResponse.BodySubscribers;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+import org.libra.spark.launch.BatchProgram.Clock;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The coordinators of Libra, as a driver that they have launched sees them. Any of them can answer.
+ */
+public final class Coordinators {
+  /** The environment variable with the secret that proves that Libra has launched this driver. */
+  public static final String SECRET = "SPARK_LIBRA_SECRET";
+
+  /**
+   * The environment variable with the CAs that the driver trusts, in PEM form; empty = those of
+   * Java.
+   */
+  static final String CERTIFICATES = "SPARK_LIBRA_CA";
+
+  private static final Logger LOG = LoggerFactory.getLogger(Coordinators.class);
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final String SECRET_HEADER = "Libra-Secret";
+  private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
+
+  /** A coordinator answers within a few seconds. */
+  private static final Duration ANSWER_WITHIN = Duration.ofSeconds(10);
+
+  /** Time between two looks at how far a download is. */
+  private static final long LOOK_MS = 200;
+
+  /** The answer to a {@link #put}. */
+  record Stored(int status, JsonNode body) {}
+
+  private final HttpClient client;
+  private final String secret;
+  private volatile List<String> addresses;
+
+  /**
+   * @param addresses their REST URLs
+   * @param secret sent with each request; empty = none
+   */
+  public Coordinators(List<String> addresses, String secret)
+      throws GeneralSecurityException, IOException {
+    this.addresses = addresses;
+    this.secret = secret;
+    HttpClient.Builder builder = HttpClient.newBuilder().connectTimeout(CONNECT_WITHIN);
+    String certificates = System.getenv(CERTIFICATES);
+    if (certificates != null && !certificates.isEmpty()) {
+      builder.sslContext(trusting(certificates));
+    }
+    client = builder.build();
+  }
+
+  List<String> addresses() {
+    return addresses;
+  }
+
+  /** Sends JSON. Returns the answer of the first coordinator that has one; null if none has. */
+  public JsonNode post(String path, Map<String, Object> body) {
+    for (String coordinator : addresses) {
+      try {
+        HttpRequest request =
+            request(coordinator + path)
+                .timeout(ANSWER_WITHIN)
+                .header("content-type", "application/json")
+                .POST(BodyPublishers.ofString(JSON.writeValueAsString(body)))
+                .build();
+        HttpResponse<String> response = client.send(request, BodyHandlers.ofString());
+        if (response.statusCode() == 200) {
+          JsonNode answer = JSON.readTree(response.body());
+          follow(coordinator, answer.path("coordinators"));
+          return answer;
+        }
+        LOG.debug("{}: {} {}", coordinator, response.statusCode(), response.body());
+      } catch (IOException | InterruptedException | RuntimeException error) {
+        LOG.debug("{}: no answer", coordinator, error);
+      }
+    }
+    return null;
+  }
+
+  /** Sends bytes to one URL. */
+  Stored put(String url, byte[] bytes, int length) throws IOException, InterruptedException {
+    HttpRequest request =
+        request(url)
+            .timeout(ANSWER_WITHIN)
+            .header("content-type", "application/octet-stream")
+            .PUT(BodyPublishers.ofByteArray(bytes, 0, length))
+            .build();
+    HttpResponse<String> response = client.send(request, BodyHandlers.ofString());
+    boolean isJson = response.body().startsWith("{");
+    return new Stored(response.statusCode(), JSON.readTree(isJson ? response.body() : "{}"));
+  }
+
+  /**
+   * Downloads a file from the first coordinator that has it.
+   *
+   * @param maxSilence if nothing arrives for this long, the next coordinator is asked
+   * @param isStopped whether nobody needs the file any more
+   * @throws IOException none of them has sent it; the message has the last reason
+   */
+  public void download(String path, Path file, Duration maxSilence, BooleanSupplier isStopped)
+      throws IOException, InterruptedException {
+    IOException last = new IOException("no coordinator is known");
+    for (String coordinator : addresses) {
+      try {
+        int status = fetch(coordinator + path, file, maxSilence, isStopped);
+        if (status == 200) {
+          return;
+        }
+        last = new IOException(coordinator + path + ": HTTP status " + status);
+      } catch (IOException error) {
+        last = error;
+      }
+    }
+    throw last;
+  }
+
+  /**
+   * Downloads a file from one URL. Returns the HTTP status.
+   *
+   * <p>The timeout of a request does not help here: before JDK 26 it ends when the body begins, and
+   * later it also limits a download that makes progress.
+   */
+  private int fetch(String url, Path file, Duration maxSilence, BooleanSupplier isStopped)
+      throws IOException, InterruptedException {
+    // A download that was given up may still write. Then it writes to the deleted file.
+    Files.deleteIfExists(file);
+    BodyHandler<Path> toFile =
+        head ->
+            head.statusCode() == 200
+                ? BodySubscribers.ofFile(file)
+                : BodySubscribers.replacing(file);
+    CompletableFuture<HttpResponse<Path>> response =
+        client.sendAsync(request(url).GET().build(), toFile);
+    try {
+      long length = 0;
+      long since = Clock.now();
+      while (!isStopped.getAsBoolean()) {
+        try {
+          return response.get(LOOK_MS, TimeUnit.MILLISECONDS).statusCode();
+        } catch (TimeoutException notComplete) {
+          long next = file.toFile().length();
+          if (next != length) {
+            length = next;
+            since = Clock.now();
+          } else if (Clock.now() - since > maxSilence.toMillis()) {
+            throw new IOException(
+                url + ": nothing has arrived for " + maxSilence.toSeconds() + " s", notComplete);
+          }
+        }
+      }
+      throw new IOException(url + ": the download was stopped");
+    } catch (ExecutionException error) {
+      throw new IOException(url + ": " + error.getCause(), error);
+    } finally {
+      // This has no effect on a complete response.
+      response.cancel(true);
+    }
+  }
+
+  private HttpRequest.Builder request(String url) {
+    HttpRequest.Builder builder = HttpRequest.newBuilder(URI.create(url));
+    return secret.isEmpty() ? builder : builder.header(SECRET_HEADER, secret);
+  }
+
+  /** Nodes come and go. The first of the list is the one that looks after this driver. */
+  private void follow(String answered, JsonNode known) {
+    List<String> next = new ArrayList<>();
+    known.forEach(address -> next.add(address.asText()));
+    if (!next.contains(answered)) {
+      next.add(answered);
+    }
+    addresses = next;
+  }
+
+  private static SSLContext trusting(String certificates)
+      throws GeneralSecurityException, IOException {
+    KeyStore trusted = KeyStore.getInstance(KeyStore.getDefaultType());
+    trusted.load(null, null);
+    byte[] text = certificates.getBytes(StandardCharsets.UTF_8);
+    CertificateFactory factory = CertificateFactory.getInstance("X.509");
+    for (Certificate one : factory.generateCertificates(new ByteArrayInputStream(text))) {
+      trusted.setCertificateEntry(String.valueOf(trusted.size()), one);
+    }
+    TrustManagerFactory managers =
+        TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+    managers.init(trusted);
+    SSLContext context = SSLContext.getInstance("TLS");
+    context.init(null, managers.getTrustManagers(), null);
+    return context;
+  }
+}

@@ -1,0 +1,62 @@
+package org.libra.spark.launch;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.regex.Pattern;
+
+/** Finds the lines of a program's output that say why it has failed. */
+public final class FailureLines {
+  private static final int MAX_LINES = 20;
+  private static final int MAX_LINE = 1_000;
+
+  /** Frames of a Java stack that are kept below each exception. */
+  private static final int MAX_FRAMES = 2;
+
+  /**
+   * Where the description of an exception begins, in Java, in Python, and in Spark's own programs.
+   */
+  private static final Pattern BEGIN =
+      Pattern.compile("Exception in thread \"|Traceback \\(most recent call last\\):|Error: ");
+
+  /** A line of Spark's log: with the time, or a JSON object. */
+  private static final Pattern LOG_LINE =
+      Pattern.compile(
+          "\\d{2,4}[/-]\\d\\d[/-]\\d\\d[ T]\\d\\d:\\d\\d:\\d\\d.*|\\{\"ts\":.*|WARNING: .*|Using"
+              + " Spark's default log4j.*");
+
+  private static final Pattern JAVA_FRAME =
+      Pattern.compile("\\s+(at .+\\(.*\\).*|\\.\\.\\. \\d+ more)");
+
+  private FailureLines() {}
+
+  /**
+   * @param output the last lines that the program has written
+   */
+  public static List<String> of(List<String> output) {
+    int begin = 0;
+    for (int i = 0; i < output.size(); i++) {
+      if (BEGIN.matcher(output.get(i)).lookingAt()) {
+        begin = i;
+      }
+    }
+    List<String> lines = new ArrayList<>();
+    int frames = 0;
+    for (String line : output.subList(begin, output.size())) {
+      frames = JAVA_FRAME.matcher(line).matches() ? frames + 1 : 0;
+      if (frames <= MAX_FRAMES && !line.isBlank() && !isLog(line)) {
+        lines.add(line.length() > MAX_LINE ? line.substring(0, MAX_LINE) : line);
+      }
+    }
+    // The first line names the exception of a JVM, and the last one that of Python.
+    while (lines.size() > MAX_LINES) {
+      lines.remove(1);
+    }
+    return lines;
+  }
+
+  private static boolean isLog(String line) {
+    return line.startsWith(ExecutorOutput.PREFIX)
+        || line.startsWith(BatchLog.NOTE)
+        || LOG_LINE.matcher(line).matches();
+  }
+}

@@ -1,0 +1,122 @@
+package org.libra.spark.rights;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
+import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import scala.Option;
+
+/**
+ * What the catalog knows about the object of a grant. Libra has only the grants.
+ *
+ * @param exists false only if the catalog says that there is no such object
+ * @param owners the users who have created the object and its schema, each as a grant of {@code
+ *     OWN}
+ */
+public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final String SPARK_CATALOG = "spark_catalog";
+
+  static CatalogObject of(Securable object, SparkSession session) {
+    if (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE) {
+      return new CatalogObject(true, List.of());
+    }
+    List<String> name = object.name();
+    if (!session.sessionState().catalogManager().isCatalogRegistered(name.get(0))) {
+      return new CatalogObject(false, List.of());
+    }
+    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    boolean isTable = object.kind() == Securable.Kind.TABLE;
+    Securable schema = isTable ? object.parent() : object;
+    String[] namespace = schema.name().stream().skip(1).toArray(String[]::new);
+    if (name.get(0).equals(SPARK_CATALOG) && namespace.length > 1) {
+      return new CatalogObject(false, List.of());
+    }
+    List<Grants.Grant> owners = new ArrayList<>();
+    boolean exists = true;
+    try {
+      if (isTable) {
+        Identifier table = Identifier.of(namespace, name.get(name.size() - 1));
+        addOwner(ownerOfTable(catalog, spelled(catalog, table), session), object, owners);
+      } else if (namespace.length > 0 && catalog instanceof SupportsNamespaces schemas) {
+        exists = schemas.namespaceExists(namespace);
+      }
+    } catch (Exception error) {
+      exists = RequiredRights.mayExist(error);
+    }
+    if (namespace.length > 0) {
+      addOwner(SchemaOwner.of(schema, session), schema, owners);
+    }
+    return new CatalogObject(exists, owners);
+  }
+
+  /** Answers Libra, which asks before it changes grants for REST or the command line. */
+  public static String describe(JsonNode object) {
+    SparkSession session = SparkSession.getDefaultSession().get();
+    return session.withActive(() -> of(Securable.read(object), session)).toJson().toString();
+  }
+
+  /** The user who has created a table or view; null or empty if the catalog does not know that. */
+  static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
+      throws NoSuchTableException, NoSuchNamespaceException {
+    if (catalog.name().equals(SPARK_CATALOG) && table.namespace().length == 1) {
+      return ownerOfTable(
+          new TableIdentifier(table.name(), Option.apply(table.namespace()[0])), session);
+    }
+    if (catalog instanceof ViewCatalog views && views.viewExists(table)) {
+      return null;
+    }
+    return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
+  }
+
+  /** The same for a table or view of Spark's own catalog. */
+  static String ownerOfTable(TableIdentifier table, SparkSession session)
+      throws NoSuchTableException, NoSuchNamespaceException {
+    return session.sessionState().catalog().getTableMetadata(table).owner();
+  }
+
+  /**
+   * The name of a table as its catalog writes it. Grants have lower case, and some catalogs tell
+   * the cases apart.
+   */
+  private static Identifier spelled(CatalogPlugin catalog, Identifier table)
+      throws NoSuchNamespaceException {
+    if (catalog.name().equals(SPARK_CATALOG)
+        || !(catalog instanceof TableCatalog tables)
+        || tables.tableExists(table)) {
+      return table;
+    }
+    return Arrays.stream(tables.listTables(table.namespace()))
+        .filter(other -> other.name().equalsIgnoreCase(table.name()))
+        .findFirst()
+        .orElse(table);
+  }
+
+  private static void addOwner(String owner, Securable object, List<Grants.Grant> owners) {
+    if (owner != null && !owner.isEmpty()) {
+      owners.add(new Grants.Grant(Right.OWN, object, owner));
+    }
+  }
+
+  ObjectNode toJson() {
+    ObjectNode json = JSON.createObjectNode().put("exists", exists);
+    ArrayNode all = json.putArray("owners");
+    owners.forEach(owner -> owner.write(all.addObject()));
+    return json;
+  }
+}

@@ -1,0 +1,139 @@
+package org.libra.spark.rights;
+
+import com.github.luben.zstd.ZstdInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.SQL;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import org.sparkproject.connect.protobuf.ByteString;
+import org.sparkproject.connect.protobuf.CodedInputStream;
+import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
+import org.sparkproject.connect.protobuf.Message;
+
+/**
+ * Reads plans as clients send them, before Spark does.
+ *
+ * <p>Messages and fields are found by their names, because older versions of Spark lack some of
+ * them.
+ */
+public final class ClientPlans {
+  /** Spark's own defaults. */
+  private static final int MAX_LEVELS = 1_024;
+
+  private static final int MAX_BYTES = 512 << 20;
+
+  /**
+   * Messages with code of the client. Spark runs a part of such code before there is a plan to
+   * check.
+   */
+  private static final Set<String> CODE =
+      Set.of(
+          "spark.connect.JavaUDF",
+          "spark.connect.PythonDataSource",
+          "spark.connect.PythonUDF",
+          "spark.connect.PythonUDTF",
+          "spark.connect.ScalarScalaUDF",
+          "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
+
+  /** They read or replace the folder in their field {@code path}. */
+  private static final Set<String> MODEL_FILES =
+      Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
+
+  /** A pipeline changes tables without plans. */
+  private static final String PIPELINE = "spark.connect.PipelineCommand";
+
+  private ClientPlans() {}
+
+  /**
+   * The plan itself, or what is in it if it is compressed.
+   *
+   * @throws IOException if it cannot be unpacked
+   */
+  public static Plan unpacked(Plan plan) throws IOException {
+    FieldDescriptor field = field(plan, "compressed_operation");
+    if (field == null || !plan.hasField(field)) {
+      return plan;
+    }
+    Message compressed = (Message) plan.getField(field);
+    boolean isCommand =
+        compressed.getField(field(compressed, "op_type")).toString().contains("COMMAND");
+    try (InputStream data =
+        new ZstdInputStream(
+            ((ByteString) compressed.getField(field(compressed, "data"))).newInput())) {
+      CodedInputStream input = CodedInputStream.newInstance(data);
+      input.setRecursionLimit(MAX_LEVELS);
+      input.setSizeLimit(MAX_BYTES);
+      Plan.Builder unpacked = Plan.newBuilder();
+      if (isCommand) {
+        unpacked.getCommandBuilder().mergeFrom(input);
+      } else {
+        unpacked.getRootBuilder().mergeFrom(input);
+      }
+      return unpacked.build();
+    }
+  }
+
+  /**
+   * The rights that a request needs for what Spark does outside of plans. {@link RequiredRights}
+   * finds all others.
+   */
+  static List<RequiredRight> needs(Message request, Caller caller) {
+    Set<RequiredRight> needs = new LinkedHashSet<>();
+    RequiredRight code = new RequiredRight(caller, Right.CODE, Securable.ALL_CODE);
+    Deque<Message> open = new ArrayDeque<>(List.of(request));
+    while (!open.isEmpty()) {
+      Message message = open.pop();
+      String type = message.getDescriptorForType().getFullName();
+      if (CODE.contains(type)) {
+        needs.add(code);
+      } else if (MODEL_FILES.contains(type)) {
+        needs.add(
+            new RequiredRight(
+                caller,
+                Right.PATH,
+                Securable.path((String) message.getField(field(message, "path")))));
+      } else if (type.equals(PIPELINE)) {
+        needs.add(new RequiredRight(caller, Right.OWN, Securable.command("pipelines")));
+      }
+      try {
+        addParts(message instanceof Plan plan ? unpacked(plan) : message, open);
+      } catch (IOException unreadable) {
+        // Spark may have higher limits, and the plan may contain anything.
+        needs.add(code);
+      }
+    }
+    return List.copyOf(needs);
+  }
+
+  private static void addParts(Message message, Deque<Message> open) {
+    for (Object value : message.getAllFields().values()) {
+      for (Object part : value instanceof List<?> parts ? parts : List.of(value)) {
+        if (part instanceof Message it) {
+          open.push(it);
+        }
+      }
+    }
+  }
+
+  /**
+   * Whether the plan is only a text of SQL, as most are. Then {@link #needs} finds nothing, but
+   * takes long to say so.
+   */
+  static boolean isPlainSql(Plan plan) {
+    SQL sql = plan.getRoot().getSql();
+    return plan.getRoot().hasSql() && sql.equals(SQL.newBuilder().setQuery(sql.getQuery()).build());
+  }
+
+  private static FieldDescriptor field(Message message, String name) {
+    return message.getDescriptorForType().findFieldByName(name);
+  }
+}

@@ -1,0 +1,260 @@
+package org.libra.spark.rights;
+
+import java.util.Map;
+import java.util.Set;
+import org.libra.spark.grants.Right;
+
+/**
+ * The right that each command of Spark needs on what it is for. A command that is not in these
+ * lists is for administrators only. A test compares the lists with Spark's jars.
+ */
+final class CommandRights {
+  /**
+   * They read and change only the session, or show what everybody may know. What is below them is
+   * checked all the same.
+   */
+  private static final Set<String> FREE =
+      Set.of(
+          "CacheTableAsSelect",
+          "ClearCacheCommand",
+          "CloseCursor",
+          "CompoundBody",
+          "CreateTempViewUsing",
+          "CreateVariable",
+          "DeclareCursor",
+          "DescribeDatabaseCommand",
+          "DescribeFunction",
+          "DescribeFunctionCommand",
+          "DescribeNamespace",
+          "DescribeProcedureCommand",
+          "DescribeQueryCommand",
+          "DropTempViewCommand",
+          "DropVariable",
+          "ExplainCommand",
+          "FetchCursor",
+          "ListArchivesCommand",
+          "ListFilesCommand",
+          "ListJarsCommand",
+          "NoopCommand",
+          "OpenCursor",
+          "RefreshFunction",
+          "RefreshFunctionCommand",
+          "RefreshResource",
+          "ResetCommand",
+          "SetCatalogAndNamespace",
+          "SetCatalogCommand",
+          "SetCommand",
+          "SetNamespaceCommand",
+          "SetPathCommand",
+          "SetVariable",
+          "ShowCatalogsCommand",
+          "ShowCollationsCommand",
+          "ShowCurrentNamespaceCommand",
+          "ShowFunctions",
+          "ShowFunctionsCommand",
+          "ShowNamespacesCommand",
+          "ShowProceduresCommand",
+          "ShowTables",
+          "ShowTablesCommand",
+          "ShowTablesExtended",
+          "ShowViews",
+          "ShowViewsCommand",
+          "StreamingExplainCommand",
+          "UncacheTable");
+
+  private static final Set<String> SELECT =
+      Set.of(
+          "CacheTable",
+          "DescribeColumn",
+          "DescribeColumnCommand",
+          "DescribeRelation",
+          "DescribeRelationJsonCommand",
+          "DescribeTableCommand",
+          "DescribeTablePartition",
+          "RefreshTable",
+          "RefreshTableCommand",
+          "ShowColumns",
+          "ShowColumnsCommand",
+          "ShowCreateTable",
+          "ShowCreateTableAsSerdeCommand",
+          "ShowCreateTableCommand",
+          "ShowPartitions",
+          "ShowPartitionsCommand",
+          "ShowPartitionsJsonCommand",
+          "ShowTablePartition",
+          "ShowTableProperties",
+          "ShowTablePropertiesCommand",
+          "ShowTablesJsonCommand");
+
+  private static final Set<String> MODIFY =
+      Set.of(
+          "AnalyzeColumn",
+          "AnalyzeColumnCommand",
+          "AnalyzePartitionCommand",
+          "AnalyzeTable",
+          "AnalyzeTableCommand",
+          "AnalyzeTables",
+          "AnalyzeTablesCommand",
+          "AppendData",
+          "DeleteFromTable",
+          "DeleteFromTableWithFilters",
+          "InsertIntoDataSourceCommand",
+          "InsertIntoHadoopFsRelationCommand",
+          "InsertIntoHiveTable",
+          "InsertIntoStatement",
+          "InsertOnlyMerge",
+          "LoadData",
+          "LoadDataCommand",
+          "MergeIntoTable",
+          "OverwriteByExpression",
+          "OverwritePartitionsDynamic",
+          "ReplaceData",
+          "TruncatePartition",
+          "TruncateTable",
+          "TruncateTableCommand",
+          "UpdateTable",
+          "WriteDelta",
+          "WriteToMicroBatchDataSource",
+          "WriteToStream");
+
+  private static final Set<String> CREATE =
+      Set.of(
+          "CreateDataSourceTableAsSelectCommand",
+          "CreateDataSourceTableCommand",
+          "CreateDatabaseCommand",
+          "CreateFunction",
+          "CreateFunctionCommand",
+          "CreateHiveTableAsSelectCommand",
+          "CreateMaterializedViewAsSelect",
+          "CreateMetricView",
+          "CreateMetricViewCommand",
+          "CreateNamespace",
+          "CreateSQLFunctionCommand",
+          "CreateStreamingTable",
+          "CreateStreamingTableAsSelect",
+          "CreateStreamingTableAutoCdc",
+          "CreateTable",
+          "CreateTableAsSelect",
+          "CreateTableCommand",
+          "CreateTableLike",
+          "CreateTableLikeCommand",
+          "CreateUserDefinedFunction",
+          "CreateView",
+          "CreateViewCommand",
+          "ReplaceTable",
+          "ReplaceTableAsSelect",
+          "SaveAsV1TableCommand");
+
+  private static final Set<String> OWN =
+      Set.of(
+          "AddCheckConstraint",
+          "AddColumns",
+          "AddConstraint",
+          "AddPartitions",
+          "AlterColumns",
+          "AlterDatabasePropertiesCommand",
+          "AlterDatabaseSetLocationCommand",
+          "AlterTableAddColumnsCommand",
+          "AlterTableAddPartitionCommand",
+          "AlterTableChangeColumnCommand",
+          "AlterTableChangeColumnCommentsCommand",
+          "AlterTableClusterBy",
+          "AlterTableCollation",
+          "AlterTableDropPartitionCommand",
+          "AlterTableRenameCommand",
+          "AlterTableRenamePartitionCommand",
+          "AlterTableSerDePropertiesCommand",
+          "AlterTableSetLocationCommand",
+          "AlterTableSetPropertiesCommand",
+          "AlterTableUnsetPropertiesCommand",
+          "AlterViewAs",
+          "AlterViewAsCommand",
+          "AlterViewSchemaBinding",
+          "AlterViewSchemaBindingCommand",
+          "CommentOnNamespace",
+          "CommentOnTable",
+          "CreateIndex",
+          "DropColumns",
+          "DropConstraint",
+          "DropDatabaseCommand",
+          "DropFunction",
+          "DropFunctionCommand",
+          "DropIndex",
+          "DropNamespace",
+          "DropPartitions",
+          "DropTable",
+          "DropTableCommand",
+          "DropView",
+          "RecoverPartitions",
+          "RenameColumn",
+          "RenamePartitions",
+          "RenameTable",
+          "RepairTable",
+          "RepairTableCommand",
+          "ReplaceColumns",
+          "SetNamespaceCollationCommand",
+          "SetNamespaceLocation",
+          "SetNamespaceProperties",
+          "SetTableLocation",
+          "SetTableProperties",
+          "SetTableSerDeProperties",
+          "SetViewProperties",
+          "UnsetNamespacePropertiesCommand",
+          "UnsetTableProperties",
+          "UnsetViewProperties");
+
+  /** The commands that Apache Iceberg adds to ALTER TABLE. */
+  private static final Set<String> OWN_OF_ICEBERG =
+      Set.of(
+          "AddPartitionField",
+          "CreateOrReplaceBranch",
+          "CreateOrReplaceTag",
+          "DropBranch",
+          "DropIdentifierFields",
+          "DropPartitionField",
+          "DropTag",
+          "ReplacePartitionField",
+          "SetIdentifierFields",
+          "SetWriteDistributionAndOrdering");
+
+  /** They write to a path. */
+  private static final Set<String> PATH =
+      Set.of(
+          "InsertIntoDataSourceDirCommand",
+          "InsertIntoHiveDirCommand",
+          "SaveIntoDataSourceCommand");
+
+  private static final Set<String> CODE =
+      Set.of(
+          "AddArchivesCommand",
+          "AddFilesCommand",
+          "AddJarsCommand",
+          "CreateFlowCommand",
+          "ExternalCommandExecutor");
+
+  private static final Map<Right, Set<String>> BY_RIGHT =
+      Map.of(
+          Right.SELECT, SELECT,
+          Right.MODIFY, MODIFY,
+          Right.CREATE, CREATE,
+          Right.OWN, OWN,
+          Right.PATH, PATH,
+          Right.CODE, CODE);
+
+  private CommandRights() {}
+
+  /** Whether the command needs no right on what it names. */
+  static boolean isFree(String command) {
+    return FREE.contains(command);
+  }
+
+  /** The right that the command needs; null if it needs none, or is not known. */
+  static Right of(String command) {
+    for (Map.Entry<Right, Set<String>> entry : BY_RIGHT.entrySet()) {
+      if (entry.getValue().contains(command)) {
+        return entry.getKey();
+      }
+    }
+    return OWN_OF_ICEBERG.contains(command) ? Right.OWN : null;
+  }
+}

@@ -1,0 +1,61 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.catalyst.trees.TreePattern$;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Checks the right for {@code SELECT * FROM csv.`/path`} before the analysis.
+ *
+ * <p>Spark runs a query to find the columns of such files. {@link RightsCheck} refuses that query
+ * too, but Spark replaces the refusal with an error that does not say why.
+ */
+public final class FileQueryCheck extends Rule<LogicalPlan> {
+  /** The formats whose columns Spark finds with a query. */
+  private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
+
+  /**
+   * A path without wildcards. Others are left to {@link RightsCheck}, because each of their files
+   * can have a grant.
+   */
+  private static final Pattern PATH = Pattern.compile("([A-Za-z][A-Za-z0-9+.-]*:)?/[^*?\\[{\\\\]*");
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    Grants grants = Grants.present();
+    Caller caller = Caller.current();
+    if (!grants.bind(caller) || !plan.containsPattern(TreePattern$.MODULE$.UNRESOLVED_RELATION())) {
+      return plan;
+    }
+    List<RequiredRight> missing = new ArrayList<>();
+    for (LogicalPlan leaf : CollectionConverters.asJava(plan.collectLeaves())) {
+      if (leaf instanceof UnresolvedRelation relation && isFile(relation)) {
+        missing.add(
+            new RequiredRight(
+                caller, Right.PATH, Securable.path(relation.multipartIdentifier().last())));
+      }
+    }
+    missing.removeIf(grants::allow);
+    RightsCheck.refuseOwnPlan(missing, grants, caller);
+    return plan;
+  }
+
+  private static boolean isFile(UnresolvedRelation relation) {
+    List<String> name = CollectionConverters.asJava(relation.multipartIdentifier());
+    return name.size() == 2
+        && FORMATS.contains(name.get(0).toLowerCase(Locale.ROOT))
+        && PATH.matcher(name.get(1)).matches();
+  }
+}

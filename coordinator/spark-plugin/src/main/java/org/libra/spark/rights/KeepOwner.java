@@ -1,0 +1,107 @@
+package org.libra.spark.rights;
+
+import java.util.concurrent.Callable;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.catalyst.analysis.PersistedView$;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ReplaceTable;
+import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.Dataset$;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.ExternalCommandRunner;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.tables.UserInPlan;
+import scala.collection.immutable.Map$;
+
+/**
+ * Lets a table or view keep its owner when another user replaces it.
+ *
+ * <p>Spark makes that user the owner. A nightly job of an administrator would then lock the owner
+ * out.
+ */
+public final class KeepOwner extends Rule<LogicalPlan> {
+  private final SparkSession session;
+
+  public KeepOwner(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (plan instanceof SaveAsV1TableCommand save && save.mode() == SaveMode.Overwrite) {
+      CatalogTable table = save.tableDesc();
+      String owner = find(() -> CatalogObject.ownerOfTable(table.identifier(), session));
+      boolean isKept = owner == null || owner.equals(table.owner());
+      return isKept
+          ? plan
+          : save.copy(CaseClass.copy(table, "owner", owner), save.mode(), save.query());
+    }
+    String owner = ownerOfReplaced(plan);
+    if (owner == null || owner.equals(CurrentUserContext.getCurrentUser())) {
+      return plan;
+    }
+    // The rows must still have the name of the user who replaces the table.
+    LogicalPlan command =
+        plan instanceof ReplaceTableAsSelect replace
+            ? CaseClass.copy(replace, "query", new UserInPlan(session).apply(replace.query()))
+            : plan;
+    ExternalCommandRunner runner = (name, options) -> runAs(owner, command);
+    return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
+  }
+
+  /** The owner of what a command replaces; null if it replaces nothing that has an owner. */
+  private String ownerOfReplaced(LogicalPlan plan) {
+    if (plan instanceof CreateViewCommand view
+        && view.replace()
+        && view.viewType() == PersistedView$.MODULE$) {
+      // A view reads with the rights of its owner. Only an administrator gains nothing by writing
+      // another user's view.
+      boolean wouldGainRights =
+          Grants.present().concern(Caller.current()) && !Caller.current().isAdmin();
+      return wouldGainRights ? null : find(() -> CatalogObject.ownerOfTable(view.name(), session));
+    }
+    LogicalPlan name =
+        plan instanceof ReplaceTable table
+            ? table.name()
+            : plan instanceof ReplaceTableAsSelect table ? table.name() : null;
+    if (name instanceof ResolvedIdentifier table) {
+      return find(() -> CatalogObject.ownerOfTable(table.catalog(), table.identifier(), session));
+    }
+    return null;
+  }
+
+  private static String find(Callable<String> lookup) {
+    try {
+      String owner = lookup.call();
+      return owner == null || owner.isEmpty() ? null : owner;
+    } catch (Exception notThere) {
+      // A table that cannot be loaded must remain replaceable.
+      return null;
+    }
+  }
+
+  /**
+   * Runs a command that takes the owner from the thread's user. Rights are not affected: they
+   * depend on {@link Caller}.
+   */
+  private String[] runAs(String owner, LogicalPlan command) {
+    ThreadLocal<String> user = CurrentUserContext.CURRENT_USER();
+    String before = user.get();
+    user.set(owner);
+    try {
+      Dataset$.MODULE$.ofRows(session, command);
+      return new String[0];
+    } finally {
+      user.set(before);
+    }
+  }
+}

@@ -1,0 +1,67 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogManager;
+import org.libra.spark.grants.Securable;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** Completes names as Spark does, with the catalog and schema of a session. */
+final class ObjectNames {
+  private final SparkSession session;
+  private final CatalogManager catalogs;
+
+  ObjectNames(SparkSession session) {
+    this.session = session;
+    this.catalogs = session.sessionState().catalogManager();
+  }
+
+  Securable catalog(List<String> name) {
+    return Securable.named(Securable.Kind.CATALOG, inCatalog(name).subList(0, 1), null);
+  }
+
+  Securable schema(List<String> name) {
+    boolean isInOther = name.size() > 1 && catalogs.isCatalogRegistered(name.get(0));
+    return Securable.named(Securable.Kind.SCHEMA, isInOther ? name : inCurrent(name), null);
+  }
+
+  Securable table(List<String> name) {
+    List<String> all = new ArrayList<>();
+    if (name.size() == 1) {
+      all.add(catalogs.currentCatalog().name());
+      all.addAll(Arrays.asList(catalogs.currentNamespace()));
+    }
+    all.addAll(name.size() == 1 ? name : inCatalog(name));
+    return Securable.named(Securable.Kind.TABLE, all, null);
+  }
+
+  /**
+   * @param table as in the argument of a procedure: with or without the catalog
+   */
+  Securable tableIn(Securable catalog, String table) {
+    try {
+      List<String> name =
+          new ArrayList<>(
+              CollectionConverters.asJava(
+                  session.sessionState().sqlParser().parseMultipartIdentifier(table)));
+      if (!name.get(0).equalsIgnoreCase(catalog.name().get(0))) {
+        name.add(0, catalog.name().get(0));
+      }
+      return Securable.named(Securable.Kind.TABLE, name, null);
+    } catch (Exception unreadable) {
+      return catalog;
+    }
+  }
+
+  private List<String> inCatalog(List<String> name) {
+    return name.size() > 1 && catalogs.isCatalogRegistered(name.get(0)) ? name : inCurrent(name);
+  }
+
+  private List<String> inCurrent(List<String> name) {
+    List<String> all = new ArrayList<>(List.of(catalogs.currentCatalog().name()));
+    all.addAll(name);
+    return all;
+  }
+}

@@ -1,0 +1,81 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedProcedure;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.NamedArgumentExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Call;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Securable;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Refuses {@code CALL} of a procedure without the right to it. Spark runs procedures during the
+ * analysis, so all other checks come too late.
+ */
+public final class ProcedureCheck extends Rule<LogicalPlan> {
+  /**
+   * Procedures of Iceberg that change nothing but the table in their first argument. Its owner may
+   * call them.
+   */
+  private static final Set<String> OF_TABLES =
+      Set.of(
+          "ancestors_of",
+          "cherrypick_snapshot",
+          "compute_table_stats",
+          "expire_snapshots",
+          "rewrite_data_files",
+          "rewrite_manifests",
+          "rewrite_position_delete_files",
+          "rollback_to_snapshot",
+          "rollback_to_timestamp",
+          "set_current_snapshot");
+
+  private final SparkSession session;
+
+  public ProcedureCheck(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (!(plan instanceof Call call && call.procedure() instanceof UnresolvedProcedure procedure)) {
+      return plan;
+    }
+    Grants grants = Grants.present();
+    Caller caller = Caller.current();
+    if (grants.concern(caller)) {
+      List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
+      String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
+      ObjectNames names = new ObjectNames(session);
+      Securable catalog = names.catalog(name);
+      RequiredRights needs = new RequiredRights(session, grants);
+      needs.addOwnership(table == null ? catalog : names.tableIn(catalog, table), caller);
+      List<RequiredRight> missing = needs.missing();
+      if (!missing.isEmpty()) {
+        RightsCheck.refuse(missing, grants, caller);
+      }
+    }
+    return plan;
+  }
+
+  /** The argument {@code table}; null if it is missing or no text. */
+  private static String table(Call call) {
+    for (Expression argument : CollectionConverters.asJava(call.args())) {
+      boolean isNamed = argument instanceof NamedArgumentExpression;
+      if (!isNamed || ((NamedArgumentExpression) argument).key().equalsIgnoreCase("table")) {
+        Expression value = isNamed ? ((NamedArgumentExpression) argument).value() : argument;
+        return value instanceof Literal literal ? String.valueOf(literal.value()) : null;
+      }
+    }
+    return null;
+  }
+}

@@ -1,0 +1,753 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.regex.Pattern;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.analysis.ResolvedPersistentView;
+import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
+import org.apache.spark.sql.catalyst.analysis.ResolvedTempView;
+import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.PlanExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
+import org.apache.spark.sql.catalyst.plans.logical.TableSpec;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.catalyst.streaming.WriteToStream;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.SaveIntoDataSourceCommand;
+import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
+import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.sources.DataSourceRegister;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import scala.Option;
+import scala.Product;
+import scala.Tuple2;
+import scala.collection.Iterable;
+import scala.collection.Iterator;
+import scala.collection.immutable.Map;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** Finds the rights that a plan needs, and the tables that it reads and writes. */
+public final class RequiredRights {
+  /**
+   * Nodes and expressions that run code of a user, by the names of their classes: some are not on
+   * every class path.
+   */
+  private static final Set<String> CODE =
+      Set.of(
+          "AppendColumns",
+          "AppendColumnsWithObject",
+          "CallMethodViaReflection",
+          "CoGroup",
+          "ComplexTypedAggregateExpression",
+          "FlatMapGroupsWithState",
+          "ForeachBatchSink",
+          "ForeachWriterTable",
+          "MapElements",
+          "MapGroups",
+          "MapPartitions",
+          "PythonForeachBatchSink",
+          "PythonTable",
+          "PythonUDAF",
+          "PythonUDF",
+          "PythonUDTF",
+          "ScalaAggregator",
+          "ScalaUDAF",
+          "ScalaUDF",
+          "ScriptTransformation",
+          "SimpleTypedAggregateExpression",
+          "TransformWithState",
+          "TryReflect",
+          "TypedFilter",
+          "UnresolvedPolymorphicPythonUDTF");
+
+  /** Sources and sinks without data of anybody. */
+  private static final Set<String> HARMLESS =
+      Set.of(
+          "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
+
+  /**
+   * The fields of commands that name what the command is for. All other plans in a command are
+   * read.
+   */
+  private static final Set<String> TARGETS =
+      Set.of(
+          "child",
+          "ident",
+          "logicalRelation",
+          "name",
+          "namespace",
+          "originalTable",
+          "relation",
+          "table",
+          "targetTable");
+
+  /** Writes of streams, which are no commands for Spark. */
+  private static final Set<String> WRITES = Set.of("WriteToMicroBatchDataSource", "WriteToStream");
+
+  /** They make a class of a jar a function. */
+  private static final Set<String> FUNCTIONS_OF_JARS =
+      Set.of("CreateFunction", "CreateFunctionCommand");
+
+  private static final Set<String> PATHS = Set.of("location", "path");
+
+  /** The settings of a data source that say where its data is. */
+  private static final Pattern SOURCE_OPTIONS =
+      Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
+
+  /** The properties of a table or schema that say where its files are. */
+  private static final Pattern PLACES =
+      Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
+
+  /**
+   * Data sources whose data is in the table's folder, or at the place that {@link #SOURCE_OPTIONS}
+   * name.
+   */
+  private static final Set<String> SOURCES_WITH_PLACE =
+      Set.of(
+          "avro",
+          "binaryfile",
+          "csv",
+          "delta",
+          "hive",
+          "hudi",
+          "iceberg",
+          "jdbc",
+          "json",
+          "orc",
+          "paimon",
+          "parquet",
+          "text",
+          "xml");
+
+  private final SparkSession session;
+  private final Grants grants;
+  private final Set<RequiredRight> needs = new LinkedHashSet<>();
+  private final Set<Securable> reads = new HashSet<>();
+  private final Set<Securable> writes = new HashSet<>();
+
+  public RequiredRights(SparkSession session, Grants grants) {
+    this.session = session;
+    this.grants = grants;
+  }
+
+  boolean hasTables() {
+    return !reads.isEmpty() || !writes.isEmpty();
+  }
+
+  /** The names of the tables and views that the plan reads, those inside of views included. */
+  public Set<String> reads() {
+    return names(reads);
+  }
+
+  /** The names of the tables and views whose rows, columns or existence the plan changes. */
+  public Set<String> writes() {
+    return names(writes);
+  }
+
+  private static Set<String> names(Set<Securable> tables) {
+    Set<String> names = new HashSet<>();
+    for (Securable table : tables) {
+      names.add(table.toString());
+    }
+    return names;
+  }
+
+  /** Whether the plan contains code of a user. */
+  boolean runsCode() {
+    return needs.stream().anyMatch(need -> need.right() == Right.CODE);
+  }
+
+  /** The rights that the plan needs and nobody has granted. */
+  List<RequiredRight> missing() {
+    List<RequiredRight> missing = new ArrayList<>(needs);
+    missing.removeIf(need -> grants.allow(need) || ownsSchema(need));
+    return missing;
+  }
+
+  /** Whoever owns a schema owns what is in it. Spark is asked only if there is no grant. */
+  private boolean ownsSchema(RequiredRight need) {
+    Securable object = need.object();
+    boolean isInSchema =
+        (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)
+            || (object.kind() == Securable.Kind.SCHEMA && object.name().size() > 1);
+    if (!isInSchema || (need.caller().isReader() && need.right() != Right.SELECT)) {
+      return false;
+    }
+    Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;
+    return !need.caller().name().isEmpty()
+        && need.caller().name().equals(SchemaOwner.of(schema, session));
+  }
+
+  /** Adds what it takes to grant rights on this. */
+  void addOwnership(Securable object, Caller caller) {
+    if (object.kind() == Securable.Kind.TABLE) {
+      named(object, new Demand(Right.OWN, false), caller);
+    } else {
+      need(Right.OWN, object, caller);
+    }
+  }
+
+  /** Whether this thread's caller has one of these rights on a table. */
+  boolean allow(TableIdentifier table, List<Right> any) {
+    return any.stream()
+        .anyMatch(
+            right -> {
+              needs.clear();
+              identifier(table, new Demand(right, false), "", Caller.current());
+              return missing().isEmpty();
+            });
+  }
+
+  /** Whether this thread's caller has one of these rights on a table. */
+  boolean allow(CatalogPlugin catalog, Identifier table, List<Right> any) {
+    return any.stream()
+        .anyMatch(
+            right -> {
+              needs.clear();
+              named(catalog, table, new Demand(right, false), Caller.current());
+              return missing().isEmpty();
+            });
+  }
+
+  /** Adds what a plan needs if this caller runs it. */
+  public void add(LogicalPlan plan, Caller caller) {
+    if (plan instanceof View view) {
+      addView(view, caller);
+      return;
+    }
+    if (plan instanceof Command
+        || plan instanceof InsertIntoStatement
+        || WRITES.contains(plan.getClass().getSimpleName())) {
+      addCommand(plan, plan.getClass().getSimpleName().replace("$", ""), caller);
+      return;
+    }
+    addRelation(plan, caller);
+    for (Iterator<LogicalPlan> children = plan.children().iterator(); children.hasNext(); ) {
+      add(children.next(), caller);
+    }
+    addAll(plan.expressions(), caller);
+  }
+
+  /** A view runs with the rights of its owner. A temporary one belongs to whoever uses it. */
+  private void addView(View view, Caller caller) {
+    if (view.isTempView()) {
+      add(view.child(), caller);
+      return;
+    }
+    table(view.desc(), Right.SELECT, caller);
+    String owner = view.desc().owner();
+    add(view.child(), owner == null || owner.isEmpty() ? caller : grants.user(owner));
+  }
+
+  private void add(Expression expression, Caller caller) {
+    if (expression instanceof PlanExpression<?> subquery
+        && subquery.plan() instanceof LogicalPlan plan) {
+      add(plan, caller);
+    }
+    addCode(expression, caller);
+    addAll(expression.children(), caller);
+  }
+
+  private void addAll(Seq<Expression> expressions, Caller caller) {
+    for (Iterator<Expression> all = expressions.iterator(); all.hasNext(); ) {
+      add(all.next(), caller);
+    }
+  }
+
+  private void addCode(Object node, Caller caller) {
+    if (CODE.contains(node.getClass().getSimpleName())) {
+      need(Right.CODE, Securable.ALL_CODE, caller);
+    }
+  }
+
+  private void addRelation(LogicalPlan plan, Caller caller) {
+    addCode(plan, caller);
+    if (plan instanceof LogicalRelation relation) {
+      if (relation.catalogTable().isDefined()) {
+        table(relation.catalogTable().get(), Right.SELECT, caller);
+      } else {
+        source(relation.relation(), caller);
+      }
+    } else if (plan instanceof HiveTableRelation relation) {
+      table(relation.tableMeta(), Right.SELECT, caller);
+    } else if (plan instanceof DataSourceV2Relation relation) {
+      table(relation, Right.SELECT, caller);
+    } else if (plan instanceof DataSourceV2ScanRelation scan) {
+      add((LogicalPlan) scan.relation(), caller);
+    } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
+      // Somebody asks the catalog for it.
+      target(plan, new Demand(Right.SELECT, false), caller);
+    } else if (plan.getClass().getSimpleName().startsWith("Streaming")) {
+      stream((Product) plan, caller);
+    }
+  }
+
+  /** The source of a stream: its classes differ between versions of Spark. */
+  private void stream(Product source, Caller caller) {
+    CatalogPlugin catalog = null;
+    Table table = null;
+    Identifier identifier = null;
+    boolean isKnown = false;
+    for (Object element : CollectionConverters.asJava(source.productIterator().toList())) {
+      Object value =
+          element instanceof Option<?> option && option.isDefined() ? option.get() : element;
+      if (value instanceof CatalogPlugin it) {
+        catalog = it;
+      } else if (value instanceof Identifier it) {
+        identifier = it;
+      } else if (value instanceof Table it) {
+        table = it;
+      } else if (value instanceof org.apache.spark.sql.execution.datasources.DataSource it) {
+        isKnown = true;
+        if (it.catalogTable().isDefined()) {
+          table(it.catalogTable().get(), Right.SELECT, caller);
+        } else {
+          options(it.options(), caller);
+        }
+      }
+    }
+    if (catalog != null && identifier != null) {
+      need(Right.SELECT, Securable.table(catalog, identifier, owner(table)), caller);
+    } else if (!isKnown) {
+      source(table == null ? source : table, caller);
+    }
+  }
+
+  /**
+   * The right that a command needs on what it is for.
+   *
+   * @param right the right if it exists; null if none is needed
+   * @param creates whether the command creates it if it does not exist
+   */
+  private record Demand(Right right, boolean creates) {
+    static final Demand NONE = new Demand(null, false);
+  }
+
+  private void addCommand(LogicalPlan command, String name, Caller caller) {
+    Right right = CommandRights.of(name);
+    boolean isOwn =
+        command instanceof ExternalCommandExecutor it
+            && it.runner().getClass().getName().startsWith("org.libra.spark.");
+    if (FUNCTIONS_OF_JARS.contains(name) || (right == Right.CODE && !isOwn)) {
+      need(Right.CODE, Securable.ALL_CODE, caller);
+    }
+    if (right == null && !CommandRights.isFree(name)) {
+      need(Right.OWN, Securable.command(name), caller);
+    }
+    Product product = (Product) command;
+    Demand demand = right == Right.CREATE ? toCreate(product) : new Demand(right, false);
+    for (int i = 0; i < product.productArity(); i++) {
+      element(product.productElementName(i), product.productElement(i), demand, caller);
+    }
+    if (command instanceof InsertIntoHadoopFsRelationCommand insert
+        && insert.catalogTable().isEmpty()) {
+      path(insert.outputPath().toString(), caller);
+    } else if (command instanceof CreateTempViewUsing view) {
+      options(view.options(), caller);
+    } else if (command instanceof SaveIntoDataSourceCommand save) {
+      Object source = save.dataSource();
+      provider(
+          source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
+          caller);
+      options(save.options(), caller);
+    } else if (command instanceof RenameTable rename) {
+      addNewSchema(rename, caller);
+    } else if (command instanceof WriteToStream stream) {
+      addStream(stream, caller);
+    }
+  }
+
+  /** Some catalogs can move a table into another schema. */
+  private void addNewSchema(RenameTable rename, Caller caller) {
+    List<String> name = CollectionConverters.asJava(rename.newName());
+    if (rename.child() instanceof ResolvedTable table && name.size() > 1) {
+      Securable old = Securable.table(table.catalog(), table.identifier(), null).parent();
+      List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
+      if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(table.catalog().name())) {
+        schema.add(0, table.catalog().name());
+      }
+      Securable next = Securable.named(Securable.Kind.SCHEMA, schema, null);
+      if (!next.equals(old)) {
+        need(Right.CREATE, next, caller);
+      }
+    }
+  }
+
+  /**
+   * The files of a stream: where it notes its progress, and where it writes if that is no table.
+   */
+  private void addStream(WriteToStream stream, Caller caller) {
+    if (!stream.deleteCheckpointOnStop()) {
+      path(stream.resolvedCheckpointLocation(), caller);
+    }
+    if (stream.catalogTable().isEmpty() && stream.catalogAndIdent().isEmpty()) {
+      sink(stream.sink(), caller);
+    }
+  }
+
+  /** Replacing a table needs more than creating one, and adding rows to it needs less. */
+  private static Demand toCreate(Product command) {
+    Right ifExists = null;
+    for (int i = 0; i < command.productArity(); i++) {
+      Object value = command.productElement(i);
+      String name = command.productElementName(i);
+      boolean isTemporary =
+          (name.equals("isTemp") && value.equals(true))
+              || (name.equals("viewType") && value.toString().contains("Temp"));
+      if (isTemporary) {
+        return Demand.NONE;
+      }
+      if (name.equals("orCreate")
+          || (name.equals("replace") && value.equals(true))
+          || value == SaveMode.Overwrite) {
+        ifExists = Right.OWN;
+      } else if (value == SaveMode.Append) {
+        ifExists = Right.MODIFY;
+      }
+    }
+    return new Demand(ifExists, true);
+  }
+
+  /** Adds what a field of a command needs. */
+  private void element(String name, Object value, Demand demand, Caller caller) {
+    if (value instanceof Option<?> option) {
+      if (option.isDefined()) {
+        element(name, option.get(), demand, caller);
+      }
+    } else if (value instanceof LogicalPlan plan) {
+      if (demand.right() == null && !demand.creates()) {
+        add(plan, caller);
+      } else if (TARGETS.contains(name)) {
+        target(plan, demand, caller);
+      } else {
+        add(plan, caller);
+      }
+    } else if (value instanceof Expression expression) {
+      add(expression, caller);
+    } else if (value instanceof String text && PATHS.contains(name)) {
+      path(text, caller);
+    } else if (value instanceof String schema && name.equals("databaseName")) {
+      schema(schema, demand, caller);
+    } else if (value instanceof TableIdentifier table) {
+      identifier(
+          table,
+          name.equals("sourceTable") ? new Demand(Right.SELECT, false) : demand,
+          name,
+          caller);
+    } else if (value instanceof CatalogTable table) {
+      definition(table, demand, caller);
+    } else if (value instanceof FunctionIdentifier function) {
+      // Functions have no owners and no grants of their own.
+      boolean replaces = demand.right() != null && catalog().isPersistentFunction(function);
+      Right right = demand.creates() && !replaces ? Right.CREATE : demand.right();
+      String schema = function.database().getOrElse(() -> catalog().getCurrentDatabase());
+      schema(schema, new Demand(right, false), caller);
+    } else if (value instanceof CatalogStorageFormat storage) {
+      storage(storage, CatalogStorageFormat.empty(), caller);
+    } else if (value instanceof TableSpec table) {
+      element("location", table.location(), demand, caller);
+      element("provider", table.provider(), demand, caller);
+      element("properties", table.properties(), demand, caller);
+      options(table.options(), caller);
+    } else if (value instanceof String provider && name.equals("provider") && demand.creates()) {
+      provider(provider, caller);
+    } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
+      options(properties, caller);
+    } else if (value instanceof Map<?, ?> properties
+        && (name.equals("properties") || name.equals("props"))) {
+      places(properties, PLACES, caller);
+    } else if (value instanceof Seq<?> parts
+        && name.equals("table")
+        && parts.nonEmpty()
+        && parts.head() instanceof String) {
+      // The commands of Iceberg have only the name of their table.
+      List<String> table =
+          CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
+      named(new ObjectNames(session).table(table), demand, caller);
+    } else if (value instanceof Tuple2<?, ?> pair && name.equals("partitionSpecsAndLocs")) {
+      element("location", pair._2(), demand, caller);
+    } else if (value instanceof Tuple2<?, ?> pair && name.equals("catalogAndIdent")) {
+      named((CatalogPlugin) pair._1(), (Identifier) pair._2(), demand, caller);
+    } else if (value instanceof Iterable<?> elements && !(value instanceof Map)) {
+      CollectionConverters.asJava(elements)
+          .forEach(element -> element(name, element, demand, caller));
+    }
+  }
+
+  /** What a command is for. */
+  private void target(LogicalPlan target, Demand demand, Caller caller) {
+    if (target instanceof ResolvedTable table) {
+      Securable object = Securable.table(table.catalog(), table.identifier(), owner(table.table()));
+      need(demand.right(), object, caller);
+    } else if (target instanceof ResolvedIdentifier identifier) {
+      named(identifier.catalog(), identifier.identifier(), demand, caller);
+    } else if (target instanceof ResolvedPersistentView view) {
+      named(view.catalog(), view.identifier(), demand, caller);
+    } else if (target instanceof ResolvedNamespace namespace) {
+      List<String> name = new ArrayList<>(List.of(namespace.catalog().name()));
+      name.addAll(CollectionConverters.asJava(namespace.namespace()));
+      schema(name, demand, caller);
+    } else if (target instanceof DataSourceV2Relation relation) {
+      table(relation, demand.right(), caller);
+    } else if (target instanceof LogicalRelation relation && relation.catalogTable().isDefined()) {
+      table(relation.catalogTable().get(), demand.right(), caller);
+    } else if (target instanceof HiveTableRelation relation) {
+      table(relation.tableMeta(), demand.right(), caller);
+    } else if (target instanceof SubqueryAlias alias) {
+      target(alias.child(), demand, caller);
+    } else if (!(target instanceof ResolvedTempView)) {
+      add(target, caller);
+      if (demand.right() == Right.MODIFY) {
+        // Whoever changes the rows of a view changes those of its tables.
+        CollectionConverters.asJava(target.children())
+            .forEach(child -> target(child, demand, caller));
+      }
+    }
+  }
+
+  /** A table or view that need not exist, by its full name. */
+  private void named(Securable table, Demand demand, Caller caller) {
+    List<String> name = table.name();
+    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
+    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    if (catalog instanceof TableCatalog) {
+      named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
+    }
+    if (writes.stream().noneMatch(it -> it.name().equals(name))) {
+      // It was not found. But the catalog may tell upper from lower case.
+      need(demand.right(), table, caller);
+    }
+  }
+
+  /** A table or view that need not exist. */
+  private void named(CatalogPlugin catalog, Identifier identifier, Demand demand, Caller caller) {
+    if (catalog.name().equals("spark_catalog") && identifier.namespace().length == 1) {
+      String schema = identifier.namespace()[0];
+      identifier(new TableIdentifier(identifier.name(), Option.apply(schema)), demand, "", caller);
+      return;
+    }
+    Table table = null;
+    boolean exists = demand.right() != null;
+    try {
+      table = exists ? ((TableCatalog) catalog).loadTable(identifier) : null;
+    } catch (Exception error) {
+      exists =
+          mayExist(error) || (catalog instanceof ViewCatalog views && views.viewExists(identifier));
+    }
+    named(Securable.table(catalog, identifier, owner(table)), exists, demand, caller);
+  }
+
+  private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
+    SessionCatalog catalog = catalog();
+    // A command that creates a table ignores temporary views of the same name.
+    boolean isTemporary =
+        !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
+    // The new name of a table stays in its schema.
+    if (field.equals("newName") || isTemporary) {
+      return;
+    }
+    TableIdentifier table = catalog.qualifyIdentifier(named);
+    String owner = null;
+    boolean exists = demand.right() != null;
+    try {
+      owner = exists ? catalog.getTableMetadata(table).owner() : null;
+    } catch (Exception error) {
+      exists = mayExist(error);
+    }
+    named(named(table, owner), exists, demand, caller);
+  }
+
+  /**
+   * Whether a table may exist although the catalog has answered with this error. Its owner is not
+   * known then.
+   */
+  static boolean mayExist(Exception error) {
+    return !error.getClass().getSimpleName().matches("NoSuch(Table|Namespace|Database)Exception");
+  }
+
+  private void named(Securable object, boolean exists, Demand demand, Caller caller) {
+    if (exists) {
+      need(demand.right(), object, caller);
+    } else if (demand.creates()) {
+      writes.add(object);
+      need(Right.CREATE, object.parent(), caller);
+    }
+  }
+
+  /**
+   * A table as a command describes it. What differs from the table that exists is the user's
+   * choice.
+   */
+  private void definition(CatalogTable table, Demand demand, Caller caller) {
+    TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
+    CatalogTable known;
+    try {
+      known = catalog().getTableMetadata(name);
+    } catch (Exception notThere) {
+      known = null;
+    }
+    storage(
+        table.storage(), known == null ? CatalogStorageFormat.empty() : known.storage(), caller);
+    if (known == null || !known.provider().equals(table.provider())) {
+      element("provider", table.provider(), demand, caller);
+    }
+    identifier(name, demand, "", caller);
+  }
+
+  /** The places in {@code storage} that {@code known} does not have. */
+  private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
+    if (!storage.locationUri().equals(known.locationUri())) {
+      element("location", storage.locationUri().map(Object::toString), Demand.NONE, caller);
+    }
+    if (!storage.properties().equals(known.properties())) {
+      options(storage.properties(), caller);
+    }
+  }
+
+  /**
+   * A data source such as Kafka names its data in options of its own. So the right is one for the
+   * whole source.
+   */
+  private void provider(String name, Caller caller) {
+    String source = name.toLowerCase(Locale.ROOT);
+    if (!SOURCES_WITH_PLACE.contains(source)) {
+      path("source:" + source, caller);
+    }
+  }
+
+  private void table(CatalogTable table, Right right, Caller caller) {
+    need(right, named(catalog().qualifyIdentifier(table.identifier()), table.owner()), caller);
+  }
+
+  private void table(DataSourceV2Relation relation, Right right, Caller caller) {
+    if (relation.catalog().isDefined() && relation.identifier().isDefined()) {
+      Identifier identifier = relation.identifier().get();
+      need(
+          right,
+          Securable.table(relation.catalog().get(), identifier, owner(relation.table())),
+          caller);
+    } else {
+      source(relation.table(), caller);
+    }
+  }
+
+  /** Data that is in no catalog. */
+  private void source(Object source, Caller caller) {
+    if (source instanceof HadoopFsRelation files) {
+      paths(files.location().rootPaths(), caller);
+    } else if (source instanceof FileTable files) {
+      paths(files.fileIndex().rootPaths(), caller);
+    } else if (source instanceof JDBCRelation database) {
+      path(database.jdbcOptions().url(), caller);
+    } else if (CODE.contains(source.getClass().getSimpleName())) {
+      need(Right.CODE, Securable.ALL_CODE, caller);
+    } else if (!HARMLESS.contains(source.getClass().getSimpleName())) {
+      need(Right.PATH, Securable.source(source), caller);
+    }
+  }
+
+  private void sink(Object sink, Caller caller) {
+    String text = sink.toString();
+    String files = "FileSink[";
+    if (text.startsWith(files)) {
+      path(text.substring(files.length(), text.length() - 1), caller);
+    } else {
+      source(sink, caller);
+    }
+  }
+
+  private void paths(Seq<Path> paths, Caller caller) {
+    CollectionConverters.asJava(paths).forEach(path -> path(path.toString(), caller));
+  }
+
+  private void path(String url, Caller caller) {
+    need(Right.PATH, Securable.path(url), caller);
+  }
+
+  private void options(Map<?, ?> options, Caller caller) {
+    places(options, SOURCE_OPTIONS, caller);
+  }
+
+  private void places(Map<?, ?> settings, Pattern keys, Caller caller) {
+    CollectionConverters.asJava(settings)
+        .forEach(
+            (key, value) -> {
+              if (keys.matcher(key.toString()).matches()) {
+                path(value.toString(), caller);
+              }
+            });
+  }
+
+  private void schema(String name, Demand demand, Caller caller) {
+    schema(List.of("spark_catalog", name), demand, caller);
+  }
+
+  private void schema(List<String> name, Demand demand, Caller caller) {
+    Securable.Kind kind = name.size() == 1 ? Securable.Kind.CATALOG : Securable.Kind.SCHEMA;
+    Securable schema = Securable.named(kind, name, null);
+    if (demand.creates()) {
+      need(Right.CREATE, schema.parent(), caller);
+    } else if (demand.right() != null) {
+      need(demand.right(), schema, caller);
+    }
+  }
+
+  private void need(Right right, Securable object, Caller caller) {
+    needs.add(new RequiredRight(caller, right, object));
+    if (object.kind() == Securable.Kind.TABLE) {
+      (right == Right.SELECT ? reads : writes).add(object);
+    }
+  }
+
+  private SessionCatalog catalog() {
+    return session.sessionState().catalog();
+  }
+
+  private static Securable named(TableIdentifier table, String owner) {
+    List<String> name =
+        List.of(
+            table.catalog().getOrElse(() -> "spark_catalog"),
+            table.database().get(),
+            table.table());
+    return Securable.named(Securable.Kind.TABLE, name, owner);
+  }
+
+  private static String owner(Table table) {
+    return table == null ? null : table.properties().get(TableCatalog.PROP_OWNER);
+  }
+}

@@ -1,0 +1,101 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
+import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
+import org.apache.spark.sql.catalyst.plans.logical.ShowViews;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.command.RunnableCommand;
+import org.apache.spark.sql.execution.command.ShowTablesCommand;
+import org.apache.spark.sql.execution.command.ShowViewsCommand;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.compat.Delegate;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Right;
+import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Makes lists of tables and views shorter: they have only those that the user may read or change.
+ */
+public final class VisibleTables extends Rule<LogicalPlan> {
+  private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
+
+  private final SparkSession session;
+
+  public VisibleTables(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (!Grants.present().bind(Caller.current()) || Caller.current().isAdmin()) {
+      return plan;
+    }
+    if (plan instanceof ShowTables tables
+        && tables.namespace() instanceof ResolvedNamespace schema) {
+      return tables.copy(filtered(schema), tables.pattern(), tables.output());
+    }
+    if (plan instanceof ShowTablesExtended tables
+        && tables.namespace() instanceof ResolvedNamespace schema) {
+      return tables.copy(filtered(schema), tables.pattern(), tables.output());
+    }
+    if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
+      return views.copy(filtered(schema), views.pattern(), views.output());
+    }
+    if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
+      return filtered((RunnableCommand) plan);
+    }
+    return plan;
+  }
+
+  /** The same schema, in a catalog that lists fewer tables. */
+  private ResolvedNamespace filtered(ResolvedNamespace schema) {
+    CatalogPlugin catalog = schema.catalog();
+    if (!(catalog instanceof TableCatalog)
+        || java.lang.reflect.Proxy.isProxyClass(catalog.getClass())) {
+      return schema;
+    }
+    CatalogPlugin visible =
+        Delegate.of(
+            catalog,
+            (method, arguments, other) -> {
+              Object answer = other.run();
+              return answer instanceof Identifier[] all
+                  ? Arrays.stream(all)
+                      .filter(it -> isVisible(catalog, it))
+                      .toArray(Identifier[]::new)
+                  : answer;
+            });
+    return schema.copy(visible, schema.namespace(), schema.metadata());
+  }
+
+  /** These commands ask Spark's own catalog, which cannot be replaced. So they run here. */
+  private LogicalPlan filtered(RunnableCommand command) {
+    List<Row> visible = new ArrayList<>();
+    for (Row row : CollectionConverters.asJava(command.run(session))) {
+      boolean isTemporary = row.getBoolean(2);
+      TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
+      if (isTemporary || new RequiredRights(session, Grants.present()).allow(table, ANY)) {
+        visible.add(row);
+      }
+    }
+    StructType columns = ((LogicalPlan) command).schema();
+    return session.createDataFrame(visible, columns).queryExecution().analyzed();
+  }
+
+  private boolean isVisible(CatalogPlugin catalog, Identifier table) {
+    return new RequiredRights(session, Grants.present()).allow(catalog, table, ANY);
+  }
+}

@@ -1,0 +1,295 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.google.common.cache.CacheBuilder;
+import java.io.IOException;
+import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
+import org.apache.spark.connect.proto.Command;
+import org.apache.spark.connect.proto.CreateDataFrameViewCommand;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.SqlCommand;
+import org.apache.spark.sql.Dataset;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.analysis.GlobalTempView$;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.Dataset$;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.execution.command.AddArchivesCommand;
+import org.apache.spark.sql.execution.command.AddFilesCommand;
+import org.apache.spark.sql.execution.command.AddJarsCommand;
+import org.apache.spark.sql.execution.command.CreateFunctionCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.libra.spark.rights.ClientPlans;
+import scala.Option;
+
+/**
+ * The calls that create objects of which Spark does not keep the definition: views of DataFrames
+ * and of files, and functions with code of the client or of a class. They are repeated as they
+ * came.
+ */
+final class SessionCalls {
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final int MAX_NOTED = 1_000;
+
+  /** A call can wait this long for its end while other statements of the session end. */
+  private static final Duration NOTED_FOR = Duration.ofMinutes(10);
+
+  private static final Pattern CREATE = word("CREATE");
+  private static final Pattern TEMPORARY = word("TEMP|TEMPORARY");
+  private static final Pattern ADD = word("ADD");
+  private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
+
+  /**
+   * These find in scripts and in the texts of {@code EXECUTE IMMEDIATE} what the parser finds in
+   * other statements.
+   */
+  private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
+
+  private static final Pattern GLOBAL_VIEW = word("GLOBAL\\s+TEMP(?:ORARY)?\\s+VIEW\\s+`?(\\w+)");
+
+  private final SessionHolder holder;
+
+  /** By kind and name. A call that fails creates nothing, so nobody takes it. */
+  private final Map<String, ObjectNode> noted =
+      CacheBuilder.newBuilder()
+          .maximumSize(MAX_NOTED)
+          .expireAfterWrite(NOTED_FOR)
+          .<String, ObjectNode>build()
+          .asMap();
+
+  /** The global temporary views that the session has tried to create. */
+  private final Set<String> globalViews = ConcurrentHashMap.newKeySet();
+
+  /** What cannot be kept, with the reason. */
+  private final Map<String, String> lost = new ConcurrentHashMap<>();
+
+  SessionCalls(SessionHolder holder) {
+    this.holder = holder;
+  }
+
+  private static Pattern word(String words) {
+    return Pattern.compile("\\b(?:" + words + ")\\b", Pattern.CASE_INSENSITIVE);
+  }
+
+  private static ObjectNode of(Command command) {
+    return JSON.createObjectNode().put("command", command.toByteArray());
+  }
+
+  private static ObjectNode of(String sql) {
+    return JSON.createObjectNode().put("sql", sql);
+  }
+
+  /**
+   * What a call depends on. {@code name} is that of its object, {@code value} that of its entry in
+   * the log.
+   */
+  static SessionLog.Call dependencies(String name, String value) {
+    try {
+      JsonNode json = JSON.readTree(value);
+      StringBuilder text =
+          new StringBuilder(
+              json.has("sql")
+                  ? json.path("sql").asText()
+                  : new String(json.path("command").binaryValue(), StandardCharsets.UTF_8));
+      boolean readsPredecessor = false;
+      for (JsonNode view : json.path("fingerprint").path("views")) {
+        text.append(' ').append(view.asText());
+        readsPredecessor |= view.asText().equalsIgnoreCase(name);
+      }
+      return new SessionLog.Call(text.toString().toLowerCase(Locale.ROOT), readsPredecessor);
+    } catch (IOException error) {
+      throw new IllegalArgumentException("not a call: " + value, error);
+    }
+  }
+
+  /** False if {@link #note} certainly finds nothing in the plan. */
+  static boolean mayCreate(Plan plan) {
+    return !plan.hasRoot() || isWorthParsing(plan.getRoot().getSql().getQuery());
+  }
+
+  /** The words are found one by one, because comments can stand between them. */
+  private static boolean isWorthParsing(String sql) {
+    return (TEMPORARY.matcher(sql).find() && CREATE.matcher(sql).find())
+        || (ADD.matcher(sql).find() && FILE.matcher(sql).find());
+  }
+
+  @SuppressWarnings("deprecation") // Spark 3.5 clients send the text in the old field.
+  void note(Plan sent) {
+    Plan plan;
+    try {
+      plan = ClientPlans.unpacked(sent);
+    } catch (IOException unreadable) {
+      // If it creates an object, that object is named as lost.
+      return;
+    }
+    if (plan.hasRoot()) {
+      noteSql(plan.getRoot().getSql().getQuery());
+      return;
+    }
+    Command command = plan.getCommand();
+    switch (command.getCommandTypeCase()) {
+      case CREATE_DATAFRAME_VIEW -> {
+        CreateDataFrameViewCommand view = command.getCreateDataframeView();
+        if (view.getIsGlobal()) {
+          globalViews.add(unquoted(view.getName()));
+        } else {
+          note("view", unquoted(view.getName()), of(command));
+        }
+      }
+      case REGISTER_FUNCTION ->
+          note("function", command.getRegisterFunction().getFunctionName(), of(command));
+      case REGISTER_TABLE_FUNCTION ->
+          note("function", command.getRegisterTableFunction().getFunctionName(), of(command));
+      case SQL_COMMAND -> {
+        SqlCommand sql = command.getSqlCommand();
+        noteSql(sql.getInput().hasSql() ? sql.getInput().getSql().getQuery() : sql.getSql());
+      }
+      case REGISTER_DATA_SOURCE ->
+          lost.put(
+              "data source " + command.getRegisterDataSource().getName(),
+              "Spark cannot hand it over");
+      case CHECKPOINT_COMMAND -> lost.put("checkpoints", "their rows are on the server");
+      case STREAMING_QUERY_LISTENER_BUS_COMMAND -> noteListeners();
+      case STREAMING_QUERY_MANAGER_COMMAND -> {
+        if (command.getStreamingQueryManagerCommand().hasAddListener()) {
+          noteListeners();
+        }
+      }
+      case CREATE_RESOURCE_PROFILE_COMMAND ->
+          lost.put("resource profiles", "they belong to the server; build them again");
+      case ML_COMMAND -> lost.put("models", "they are in the server's memory; save them");
+      default -> {}
+    }
+  }
+
+  /** The name that Spark gives to the view of a DataFrame. */
+  private String unquoted(String name) {
+    try {
+      return name.contains("`")
+          ? holder.session().sessionState().sqlParser().parseTableIdentifier(name).table()
+          : name;
+    } catch (Exception unreadable) {
+      // The client gets Spark's own error.
+      return name;
+    }
+  }
+
+  /**
+   * Of all SQL, only views of files and functions of classes have to be repeated. Global views and
+   * added files cannot be kept.
+   */
+  private void noteSql(String sql) {
+    if (!isWorthParsing(sql)) {
+      return;
+    }
+    try {
+      LogicalPlan plan = holder.session().sessionState().sqlParser().parsePlan(sql);
+      if (plan instanceof CreateTempViewUsing view && !view.global()) {
+        note("view", view.tableIdent().table(), of(sql));
+      } else if (plan instanceof CreateTempViewUsing view) {
+        globalViews.add(view.tableIdent().table());
+      } else if (plan instanceof CreateViewCommand view
+          && view.viewType() == GlobalTempView$.MODULE$) {
+        globalViews.add(view.name().table());
+      } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
+        note("function", function.identifier().funcName(), of(sql));
+      } else if (plan instanceof AddJarsCommand
+          || plan instanceof AddFilesCommand
+          || plan instanceof AddArchivesCommand) {
+        noteAddedFiles();
+      } else if (plan.nodeName().matches("CompoundBody|.*ExecuteImmediate.*")) {
+        GLOBAL_VIEW.matcher(sql).results().forEach(view -> globalViews.add(view.group(1)));
+        if (ADDS_FILES.matcher(sql).find()) {
+          noteAddedFiles();
+        }
+      }
+    } catch (Exception unreadable) {
+      // The client gets Spark's own error.
+    }
+  }
+
+  private void noteListeners() {
+    lost.put("listeners of streaming queries", "they belong to the server");
+  }
+
+  private void noteAddedFiles() {
+    lost.put(
+        "files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
+  }
+
+  private void note(String kind, String name, ObjectNode call) {
+    noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
+  }
+
+  /** The call that has created the object. Null if there was none. */
+  ObjectNode take(String kind, String name) {
+    return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
+  }
+
+  /** Adds to the log what cannot be kept. */
+  void addLosses(SessionLog log) {
+    for (String what : Set.copyOf(lost.keySet())) {
+      log.setLoss(what, lost.remove(what));
+    }
+    for (String name : globalViews) {
+      boolean exists =
+          holder.session().sessionState().catalog().getRawGlobalTempView(name).isDefined();
+      log.setLoss("global temporary view " + name, exists ? "it belongs to the server" : null);
+    }
+    boolean hasPipelines = holder.dataflowGraphRegistry().getAllDataflowGraphs().nonEmpty();
+    log.setLoss("pipelines", hasPipelines ? "they belong to the server; define them again" : null);
+  }
+
+  /** Makes a call again. */
+  void repeat(JsonNode json) throws Exception {
+    SparkSession session = holder.session();
+    if (json.has("sql")) {
+      session.sql(json.path("sql").asText());
+      return;
+    }
+    Command command = Command.parseFrom(json.path("command").binaryValue());
+    SparkConnectPlanner planner = new SparkConnectPlanner(holder, Option.empty());
+    if (command.hasCreateDataframeView()) {
+      CreateDataFrameViewCommand view = command.getCreateDataframeView();
+      Dataset<Row> rows =
+          Dataset$.MODULE$.ofRows(session, planner.transformRelation(view.getInput()));
+      rows.createOrReplaceTempView(view.getName());
+    } else if (command.hasRegisterFunction()) {
+      String kind =
+          switch (command.getRegisterFunction().getFunctionCase()) {
+            case PYTHON_UDF -> "PythonUDF";
+            case JAVA_UDF -> "JavaUDF";
+            default -> "ScalaUDF";
+          };
+      call(planner, "handleRegister" + kind, command.getRegisterFunction());
+    } else if (command.hasRegisterTableFunction()) {
+      Object function =
+          call(planner, "createPythonUserDefinedTableFunction", command.getRegisterTableFunction());
+      String name = command.getRegisterTableFunction().getFunctionName();
+      session.udtf().registerPython(name, (UserDefinedPythonTableFunction) function);
+    } else {
+      throw new IllegalArgumentException("unknown call: " + command.getCommandTypeCase());
+    }
+  }
+
+  /** Calls a private method of the planner. The public ones need an operation of a client. */
+  private static Object call(SparkConnectPlanner planner, String name, Object argument)
+      throws Exception {
+    Method method = SparkConnectPlanner.class.getDeclaredMethod(name, argument.getClass());
+    method.setAccessible(true);
+    return method.invoke(planner, argument);
+  }
+}

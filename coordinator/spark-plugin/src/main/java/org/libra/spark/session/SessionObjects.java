@@ -1,0 +1,382 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.lang.reflect.Method;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Base64;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.function.Supplier;
+import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistryBase;
+import org.apache.spark.sql.catalyst.analysis.TableFunctionRegistry$;
+import org.apache.spark.sql.catalyst.catalog.CatalogFunction;
+import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.FileResource$;
+import org.apache.spark.sql.catalyst.catalog.FunctionResource;
+import org.apache.spark.sql.catalyst.catalog.SQLFunction;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.catalog.TemporaryViewRelation;
+import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
+import org.apache.spark.sql.catalyst.expressions.ExpressionInfo;
+import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
+import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogManager;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.SessionPath;
+import scala.Option;
+import scala.collection.immutable.Map$;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * The objects that belong to a session alone: settings, temporary views, temporary functions,
+ * variables, schema and path.
+ */
+final class SessionObjects {
+  private static final ObjectMapper JSON = new ObjectMapper();
+
+  /** What Spark shows as the class of functions whose bodies are SQL. */
+  private static final String SQL_FUNCTION = "sqlFunction.";
+
+  /** What Spark shows as the source of functions from {@code CREATE FUNCTION … AS 'class'}. */
+  private static final String CLASS_FUNCTION = "hive";
+
+  /**
+   * An object of a session.
+   *
+   * @param identity equal to that of an earlier call only if the object has not changed since
+   * @param definition all that is needed to create it again, as JSON. Null if Spark no longer has
+   *     that
+   */
+  record Found(Object identity, Supplier<String> definition) {
+    /**
+     * What {@link #compare} needs to tell whether a repeated call has created an equal object. Null
+     * if it always does.
+     */
+    JsonNode fingerprint() {
+      if (identity instanceof TemporaryViewRelation view) {
+        return ViewFingerprint.of(view.plan().get());
+      }
+      boolean isClass =
+          identity instanceof ExpressionInfo function
+              && function.getSource().equals(CLASS_FUNCTION);
+      return isClass
+          ? JSON.createObjectNode().put("class", ((ExpressionInfo) identity).getClassName())
+          : null;
+    }
+  }
+
+  private final SparkSession session;
+
+  SessionObjects(SparkSession session) {
+    this.session = session;
+  }
+
+  private SessionCatalog catalog() {
+    return session.sessionState().catalog();
+  }
+
+  private CatalogManager catalogs() {
+    return session.sessionState().catalogManager();
+  }
+
+  /** All objects. The keys are kind and name. */
+  Map<List<String>, Found> all() {
+    Map<List<String>, Found> found = new LinkedHashMap<>();
+    SQLConf conf = session.sessionState().conf();
+    synchronized (conf.settings()) {
+      conf.settings()
+          .forEach(
+              (key, value) ->
+                  found.put(List.of("setting", key), new Found(value, () -> json(value))));
+    }
+    List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
+    schema.addAll(Arrays.asList(catalogs().currentNamespace()));
+    found.put(List.of("schema", ""), new Found(schema, () -> json(schema)));
+    List<List<?>> path = SessionPath.of(catalogs());
+    if (path != null) {
+      found.put(List.of("path", ""), new Found(path, () -> json(path)));
+    }
+    for (Map.Entry<String, VariableDefinition> variable : variables().entrySet()) {
+      VariableDefinition definition = variable.getValue();
+      found.put(
+          List.of("variable", variable.getKey()),
+          new Found(definition, () -> describe(definition)));
+    }
+    functions(session.sessionState().functionRegistry(), FunctionRegistry$.MODULE$.builtin())
+        .forEach(
+            (name, function) ->
+                found.put(
+                    List.of("function", name), new Found(function, () -> describe(function))));
+    functions(
+            session.sessionState().tableFunctionRegistry(),
+            TableFunctionRegistry$.MODULE$.builtin())
+        .forEach(
+            (name, function) -> {
+              // Spark allows a function and a table function of one name. The log has room for one,
+              // and names the other.
+              if (found.putIfAbsent(
+                      List.of("function", name), new Found(function, () -> describe(function)))
+                  != null) {
+                found.put(List.of("table function", name), new Found(function, () -> null));
+              }
+            });
+    synchronized (catalog()) {
+      CollectionConverters.asJava(catalog().tempViews())
+          .forEach(
+              (name, view) ->
+                  found.put(List.of("view", name), new Found(view, () -> describe(view))));
+    }
+    return found;
+  }
+
+  /**
+   * The temporary functions. Spark's own list lacks those that have the name of a built-in
+   * function.
+   */
+  private static Map<String, ExpressionInfo> functions(
+      FunctionRegistryBase<?> all, FunctionRegistryBase<?> builtIn) {
+    Map<String, ExpressionInfo> found = new TreeMap<>();
+    for (FunctionIdentifier name : CollectionConverters.asJava(all.listFunction())) {
+      if (name.database().isEmpty() || name.unquotedString().startsWith("system.session.")) {
+        Option<ExpressionInfo> function = all.lookupFunction(name);
+        if (function.isDefined() && !function.equals(builtIn.lookupFunction(name))) {
+          found.put(name.funcName(), function.get());
+        }
+      }
+    }
+    return found;
+  }
+
+  /**
+   * Checks that a repeated call has created an object that is equal to the lost one. First gives a
+   * view its old seeds.
+   *
+   * @param fingerprint that of the lost object. It is missing if an earlier release of the plug-in
+   *     has noted the call
+   * @throws IllegalStateException if the objects differ
+   */
+  void compare(String kind, String name, JsonNode fingerprint) {
+    if (!kind.equals("view")) {
+      if (fingerprint.isObject()
+          && !fingerprint.equals(all().get(List.of(kind, name)).fingerprint())) {
+        throw new IllegalStateException("it would have another class");
+      }
+      return;
+    }
+    TemporaryViewRelation view = catalog().getRawTempView(name).get();
+    LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
+    // That release has forgotten each view that was replaced by a view of itself. The call then
+    // reads the table.
+    if (fingerprint.isMissingNode() && ViewFingerprint.readsTable(plan, name)) {
+      throw new IllegalStateException(
+          "it may have been made from an earlier view of this name, which was not kept");
+    }
+    if (fingerprint.isObject() && !ViewFingerprint.matches(plan, fingerprint)) {
+      throw new IllegalStateException(
+          "it could have other rows or columns, because what it reads has changed since it was"
+              + " created");
+    }
+    putView(name, new TemporaryViewRelation(view.tableMeta(), Option.apply(plan)));
+  }
+
+  /** Creates or replaces an object. An empty definition removes it. */
+  void put(String kind, String name, String definition) throws Exception {
+    boolean isRemoval = definition.isEmpty();
+    JsonNode json = JSON.readTree(isRemoval ? "null" : definition);
+    switch (kind) {
+      case "setting" -> {
+        if (isRemoval) {
+          session.sessionState().conf().unsetConf(name);
+        } else {
+          session.sessionState().conf().setConfString(name, json.asText());
+        }
+      }
+      case "schema" -> {
+        List<String> names = List.of(JSON.convertValue(json, String[].class));
+        catalogs().setCurrentCatalog(names.get(0));
+        catalogs().setCurrentNamespace(names.subList(1, names.size()).toArray(String[]::new));
+      }
+      case "path" -> SessionPath.set(catalogs(), json);
+      case "variable" -> {
+        if (isRemoval) {
+          catalogs()
+              .tempVariableManager()
+              .remove(CollectionConverters.asScala(List.of(name)).toSeq());
+        } else {
+          catalogs()
+              .tempVariableManager()
+              .create(CollectionConverters.asScala(List.of(name)).toSeq(), variable(json), true);
+        }
+      }
+      case "function", "view" -> {
+        if (isRemoval) {
+          drop(kind, name);
+        } else if (kind.equals("function")) {
+          register(name, definition);
+        } else {
+          putView(name, view(name, json));
+        }
+      }
+      default -> throw new IllegalArgumentException("unknown kind of object: " + kind);
+    }
+  }
+
+  /** Removes a view or a function, if it exists. */
+  void drop(String kind, String name) {
+    if (kind.equals("function")) {
+      catalog().dropTempFunction(name, true);
+      return;
+    }
+    synchronized (catalog()) {
+      catalog().tempViews().remove(name);
+    }
+  }
+
+  /**
+   * Spark's own method changes the case of the name, according to a setting that may have changed
+   * since.
+   */
+  private void putView(String name, TemporaryViewRelation view) {
+    synchronized (catalog()) {
+      catalog().tempViews().put(name, view);
+    }
+  }
+
+  /** Null for a view that has no text: it comes from a DataFrame, or from files. */
+  private static String describe(TemporaryViewRelation view) {
+    CatalogTable table = view.tableMeta();
+    if (table.viewText().isEmpty() || view.plan().isDefined()) {
+      return null;
+    }
+    ObjectNode json = JSON.createObjectNode();
+    json.put("text", table.viewText().get());
+    json.put("schema", table.schema().json());
+    json.put("sparkVersion", table.createVersion());
+    json.put("collation", orNull(table.collation()));
+    json.put("comment", orNull(table.comment()));
+    json.set(
+        "properties",
+        JSON.valueToTree(new TreeMap<>(CollectionConverters.asJava(table.properties()))));
+    return json.toString();
+  }
+
+  private static String orNull(Option<String> text) {
+    return text.isDefined() ? text.get() : null;
+  }
+
+  private static TemporaryViewRelation view(String name, JsonNode json) {
+    Map<String, String> properties = new HashMap<>();
+    json.path("properties")
+        .properties()
+        .forEach(it -> properties.put(it.getKey(), it.getValue().asText()));
+    Map<String, Object> fields = new HashMap<>();
+    fields.put("identifier", new TableIdentifier(name, Option.empty()));
+    fields.put("tableType", CatalogTableType.VIEW());
+    fields.put("storage", CatalogStorageFormat.empty());
+    fields.put("schema", DataType.fromJson(json.path("schema").asText()));
+    fields.put("viewText", Option.apply(json.path("text").asText()));
+    fields.put("collation", Option.apply(json.path("collation").textValue()));
+    fields.put("comment", Option.apply(json.path("comment").textValue()));
+    fields.put("createVersion", json.path("sparkVersion").asText());
+    fields.put("properties", Map$.MODULE$.from(CollectionConverters.asScala(properties)));
+    return new TemporaryViewRelation(CaseClass.create(CatalogTable.class, fields), Option.empty());
+  }
+
+  /** Null for a function that has no text: a client or a jar has its code. */
+  private static String describe(ExpressionInfo function) {
+    return SQL_FUNCTION.equals(function.getClassName()) ? function.getUsage() : null;
+  }
+
+  private void register(String name, String definition) {
+    // As Spark stores functions of a catalog: the number of the part, in three digits, and the
+    // part.
+    FunctionResource text = new FunctionResource(FileResource$.MODULE$, "000" + definition);
+    Map<String, Object> fields = new HashMap<>();
+    fields.put("identifier", new FunctionIdentifier(name));
+    fields.put("className", SQL_FUNCTION);
+    fields.put("resources", CollectionConverters.asScala(List.of(text)).toSeq());
+    CatalogFunction stored = CaseClass.create(CatalogFunction.class, fields);
+    SQLFunction function =
+        SQLFunction.fromCatalogFunction(stored, session.sessionState().sqlParser());
+    if (function.isTableFunc()) {
+      catalog().registerSQLTableFunction(function, true);
+    } else {
+      catalog().registerSQLScalarFunction(function, true);
+    }
+  }
+
+  /** Spark has no public list of them. */
+  @SuppressWarnings("unchecked")
+  private Map<String, VariableDefinition> variables() {
+    Object manager = catalogs().tempVariableManager();
+    try {
+      Method variables = manager.getClass().getDeclaredMethod("variables");
+      variables.setAccessible(true);
+      synchronized (manager) {
+        Object all = variables.invoke(manager);
+        return new TreeMap<>(
+            CollectionConverters.asJava(
+                (scala.collection.mutable.Map<String, VariableDefinition>) all));
+      }
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark keeps variables elsewhere", error);
+    }
+  }
+
+  /** The value is a row in the format that Spark writes to disk, so that no digit is lost. */
+  private static String describe(VariableDefinition variable) {
+    Literal value = variable.currentValue();
+    StructType row = new StructType().add("value", value.dataType());
+    UnsafeRow bytes =
+        UnsafeProjection.create(row).apply(new GenericInternalRow(new Object[] {value.value()}));
+    ArrayNode names = JSON.valueToTree(variable.identifier().namespace());
+    ObjectNode json = JSON.createObjectNode();
+    json.put("type", value.dataType().json());
+    json.put("default", variable.defaultValueSQL());
+    json.put("value", Base64.getEncoder().encodeToString(bytes.getBytes()));
+    json.putArray("name").addAll(names).add(variable.identifier().name());
+    return json.toString();
+  }
+
+  private static VariableDefinition variable(JsonNode json) throws IOException {
+    DataType type = DataType.fromJson(json.path("type").asText());
+    byte[] bytes = json.path("value").binaryValue();
+    UnsafeRow row = new UnsafeRow(1);
+    row.pointTo(bytes, bytes.length);
+    Literal value = new Literal(row.copy().get(0, type), type);
+    String[] names = JSON.convertValue(json.path("name"), String[].class);
+    Identifier identifier =
+        Identifier.of(Arrays.copyOf(names, names.length - 1), names[names.length - 1]);
+    return new VariableDefinition(identifier, json.path("default").asText(), value);
+  }
+
+  static String json(Object value) {
+    try {
+      return JSON.writeValueAsString(value);
+    } catch (JsonProcessingException impossible) {
+      throw new IllegalStateException(impossible);
+    }
+  }
+}

@@ -1,0 +1,268 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.security.GeneralSecurityException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Predicate;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.session.SessionObjects.Found;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** The state of one session: a log of what makes it differ from a new one. */
+final class SessionState {
+  private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
+  private static final ObjectMapper JSON = new ObjectMapper();
+
+  private final SessionHolder holder;
+  private final SessionObjects objects;
+  private final SessionCalls calls;
+  private final SessionUploads uploads;
+  private final SessionSecrets secrets;
+  private SessionLog log = new SessionLog(0, List.of());
+
+  /** The answer of {@link #restore}. {@code null} before it has run. */
+  private ArrayNode notRestored;
+
+  /** The objects that the log describes, or that a new session has too. */
+  private Map<List<String>, Found> known = Map.of();
+
+  SessionState(SessionHolder holder) {
+    this.holder = holder;
+    objects = new SessionObjects(holder.session());
+    calls = new SessionCalls(holder);
+    uploads = new SessionUploads(holder);
+    secrets = new SessionSecrets(holder);
+  }
+
+  /** Deletes the uploads of a closed session. */
+  synchronized void end() {
+    uploads.delete(log);
+    // A repeated call must not remove the references of other sessions.
+    log = new SessionLog(log.last(), List.of());
+  }
+
+  SessionCalls calls() {
+    return calls;
+  }
+
+  SessionUploads uploads() {
+    return uploads;
+  }
+
+  /** Like {@link #restore}, but a repeated call only returns the answer of the first one. */
+  synchronized ArrayNode restoreOnce(JsonNode request) {
+    if (notRestored == null) {
+      notRestored = restore(request);
+    }
+    return notRestored;
+  }
+
+  /**
+   * Applies the entries of another server's log, and continues that log. Returns what could not be
+   * restored.
+   */
+  private ArrayNode restore(JsonNode request) {
+    ArrayNode failed = JSON.createArrayNode();
+    List<SessionLog.Entry> entries = new ArrayList<>();
+    for (JsonNode json : request.path("entries")) {
+      try {
+        SessionLog.Entry entry = entry(json);
+        if (entry.kind().equals(SessionLog.LOST)) {
+          failed
+              .addObject()
+              .put("what", entry.name())
+              .put("why", JSON.readTree(entry.value()).asText());
+          continue;
+        }
+        if (entry.kind().equals(SessionUploads.KIND) && request.path("isClone").asBoolean()) {
+          uploads.share(JSON.readTree(entry.value()));
+        }
+        entries.add(entry);
+      } catch (IOException | GeneralSecurityException error) {
+        fail(json.path("kind").asText() + " " + json.path("name").asText(), error, failed);
+      }
+    }
+    // By kind and name: why the last entry of an object has failed.
+    Map<List<String>, Exception> errors = new LinkedHashMap<>();
+    if (!entries.isEmpty()) {
+      // Spark has copied the views and functions of a clone. A repeated call would read these
+      // copies.
+      Set<List<String>> copied =
+          request.path("isClone").asBoolean() ? objects.all().keySet() : Set.of();
+      Predicate<SessionLog.Entry> isMissing =
+          entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
+      CurrentUserContext.CURRENT_USER().set(request.path("actAs").asText());
+      Caller.set(Caller.RESTORER);
+      try {
+        holder.withSession(
+            session -> {
+              entries.stream().filter(isMissing).forEach(entry -> restore(entry, errors));
+              return null;
+            });
+      } finally {
+        Caller.set(null);
+        CurrentUserContext.CURRENT_USER().remove();
+      }
+    }
+    log = new SessionLog(request.path("last").asLong(), entries);
+    errors.forEach(
+        (object, error) -> {
+          fail(object.get(0) + " " + object.get(1), error, failed);
+          if (canBeCall(object.get(0))) {
+            // The user hears of it once. It must not come back with the next move.
+            log.add(object.get(0), object.get(1), "", null);
+          }
+        });
+    known = objects.all();
+    return failed;
+  }
+
+  private static List<String> key(SessionLog.Entry entry) {
+    return List.of(entry.kind(), entry.name());
+  }
+
+  private static boolean canBeCall(String kind) {
+    return kind.equals("view") || kind.equals("function");
+  }
+
+  /**
+   * Restores one entry. Its error does not count if a later entry replaces it. An object that needs
+   * the failed entry differs from the lost one, so it gets an error of its own.
+   */
+  private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
+    try {
+      if (entry.kind().equals(SessionUploads.KIND)) {
+        uploads.restore(entry.name(), JSON.readTree(entry.value()));
+      } else if (entry.call() == null || entry.value().isEmpty()) {
+        objects.put(entry.kind(), entry.name(), entry.value());
+      } else {
+        repeat(entry);
+      }
+      errors.remove(key(entry));
+    } catch (Exception error) {
+      errors.put(key(entry), error);
+      if (canBeCall(entry.kind())) {
+        // Neither an earlier object of this name nor a different one may take its place.
+        objects.drop(entry.kind(), entry.name());
+      }
+    }
+  }
+
+  private void repeat(SessionLog.Entry entry) throws Exception {
+    JsonNode call = JSON.readTree(entry.value());
+    JsonNode fingerprint = call.path("fingerprint");
+    // The log may have an earlier object of this name for other calls, and not its removal.
+    if (call.has("sql") || (fingerprint.isObject() && !entry.call().readsPredecessor())) {
+      objects.drop(entry.kind(), entry.name());
+    }
+    calls.repeat(call);
+    objects.compare(entry.kind(), entry.name(), fingerprint);
+  }
+
+  private static void fail(String what, Exception error, ArrayNode failed) {
+    LOG.warn("cannot restore {}", what, error);
+    failed.addObject().put("what", what).put("why", String.valueOf(error.getMessage()));
+  }
+
+  /**
+   * Adds to the log what has changed. Returns the part of the log after the entry {@code since}.
+   */
+  synchronized ObjectNode changes(long since) {
+    uploads.save(log);
+    Map<List<String>, Found> present = objects.all();
+    Map<List<String>, Found> before = known;
+    before.keySet().stream()
+        .filter(object -> !present.containsKey(object))
+        .forEach(object -> remove(object.get(0), object.get(1), null));
+    present.forEach(
+        (object, found) -> {
+          Found earlier = before.get(object);
+          if (earlier == null || !earlier.identity().equals(found.identity())) {
+            describe(object.get(0), object.get(1), found);
+          }
+        });
+    calls.addLosses(log);
+    known = present;
+    ObjectNode answer = JSON.createObjectNode().put("last", log.last());
+    ArrayNode kept = answer.putArray("kept");
+    ArrayNode added = answer.putArray("entries");
+    for (SessionLog.Entry entry : log.entries()) {
+      if (entry.number() <= since) {
+        kept.add(entry.number());
+      } else {
+        added.add(json(entry));
+      }
+    }
+    return answer;
+  }
+
+  private void describe(String kind, String name, Found found) {
+    String definition = found.definition().get();
+    ObjectNode call = calls.take(kind, name);
+    if (definition == null && call == null) {
+      // An earlier object of this name must not come back.
+      remove(kind, name, "only Spark has its definition");
+      return;
+    }
+    SessionLog.Call dependencies = null;
+    if (definition == null) {
+      try {
+        definition = call.set("fingerprint", found.fingerprint()).toString();
+      } catch (RuntimeException error) {
+        LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
+        remove(kind, name, "another server could not tell whether it has the same one");
+        return;
+      }
+      dependencies = SessionCalls.dependencies(name, definition);
+    }
+    log.setLoss(kind + " " + name, null);
+    log.add(kind, name, definition, dependencies);
+  }
+
+  /**
+   * @param loss why the object that the session has now cannot be restored; null if it has none
+   */
+  private void remove(String kind, String name, String loss) {
+    log.add(kind, name, "", null);
+    log.setLoss(kind + " " + name, loss);
+  }
+
+  private ObjectNode json(SessionLog.Entry entry) {
+    ObjectNode json = JSON.createObjectNode().put("number", entry.number());
+    try {
+      String value = secrets.hide(entry);
+      json.put("kind", entry.kind()).put("name", entry.name()).put("value", value);
+      return json.put("call", entry.call() != null);
+    } catch (IOException | GeneralSecurityException error) {
+      LOG.warn("cannot encrypt {}", entry.object(), error);
+      String reason =
+          SessionObjects.json(
+              "it may contain a secret, and the key for it cannot be stored: "
+                  + error.getMessage());
+      return json.put("kind", SessionLog.LOST)
+          .put("name", entry.object())
+          .put("value", reason)
+          .put("call", false);
+    }
+  }
+
+  private SessionLog.Entry entry(JsonNode json) throws IOException, GeneralSecurityException {
+    String value = secrets.reveal(json.path("value").asText());
+    String name = json.path("name").asText();
+    SessionLog.Call call =
+        json.path("call").asBoolean() ? SessionCalls.dependencies(name, value) : null;
+    return new SessionLog.Entry(
+        json.path("number").asLong(), json.path("kind").asText(), name, value, call);
+  }
+}

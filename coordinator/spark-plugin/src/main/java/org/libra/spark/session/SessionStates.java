@@ -1,0 +1,139 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import org.apache.spark.connect.proto.AddArtifactsRequest;
+import org.apache.spark.connect.proto.ConfigRequest;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.ReleaseSessionRequest;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.connect.service.SessionKey;
+import org.apache.spark.sql.connect.service.SessionStatus;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Option;
+
+/**
+ * The state of this server's sessions, for Libra, which keeps a copy of it. When a server is lost,
+ * Libra restores its sessions on another one.
+ *
+ * <p>Only sessions that Libra has opened with {@link #open} are looked at.
+ */
+public final class SessionStates {
+  private static final Logger LOG = LoggerFactory.getLogger(SessionStates.class);
+
+  /** By session. {@link #open} removes those that Spark has closed. */
+  private static final Map<SessionHolder, SessionState> STATES = new ConcurrentHashMap<>();
+
+  /**
+   * The sessions that move to another server, each with the start of its move by {@link
+   * System#nanoTime}.
+   */
+  private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
+
+  /**
+   * How long the calls of such a session are refused. By then all coordinators know of the move, or
+   * the move has failed. Libra then needs the session again, to stop the statements that it has
+   * left here.
+   */
+  private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
+
+  private SessionStates() {}
+
+  private static SessionHolder holder(String user, String session) {
+    SessionKey key = new SessionKey(user, session);
+    Option<SessionHolder> found =
+        SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(key);
+    return found.getOrElse(() -> null);
+  }
+
+  private static SessionState state(String user, String session) {
+    SessionHolder holder = STATES.isEmpty() ? null : holder(user, session);
+    return holder == null ? null : STATES.get(holder);
+  }
+
+  /**
+   * Begins to note what changes a session, and first restores what it was on another server. If
+   * Libra repeats the call, because it got no answer, nothing is restored again.
+   *
+   * @param request {@code user}, {@code session}, {@code actAs}, {@code last}, and {@code entries}
+   *     as in the answer of {@link #changes}
+   * @return the objects that could not be restored, each with the reason. Empty if there is no such
+   *     session; {@code null} if its state cannot be noted
+   */
+  public static String open(JsonNode request) {
+    SessionHolder holder = holder(request.path("user").asText(), request.path("session").asText());
+    if (holder == null) {
+      return "";
+    }
+    STATES
+        .keySet()
+        .removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
+    HANDED_OVER.keySet().retainAll(STATES.values());
+    try {
+      return STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request).toString();
+    } catch (RuntimeException error) {
+      STATES.remove(holder);
+      LOG.error("the state of a session is not kept", error);
+      return "null";
+    }
+  }
+
+  /**
+   * If {@code handOver} is true, the session moves to another server: this one refuses further
+   * calls. If it is false, the move has failed.
+   *
+   * <p>What has changed after the entry {@code since}: the new entries, the numbers of the older
+   * ones that still count, and the number of the last change.
+   */
+  public static String changes(JsonNode request) {
+    SessionState state = state(request.path("user").asText(), request.path("session").asText());
+    if (state == null) {
+      return "";
+    }
+    if (request.path("handOver").asBoolean()) {
+      HANDED_OVER.put(state, System.nanoTime());
+    } else if (request.hasNonNull("handOver")) {
+      HANDED_OVER.remove(state);
+    }
+    return state.changes(request.path("since").asLong()).toString();
+  }
+
+  /**
+   * Notes a client's call, if it can create an object whose definition Spark does not keep.
+   *
+   * @return whether the call is refused, because the session moves to another server
+   */
+  public static boolean note(Object message) {
+    SessionState state = null;
+    if (message instanceof ExecutePlanRequest request) {
+      // Most plans are queries. To find the session would take longer than all else that the
+      // plug-in does for them.
+      if (HANDED_OVER.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
+        return false;
+      }
+      state = state(request.getUserContext().getUserId(), request.getSessionId());
+      if (state != null) {
+        state.calls().note(request.getPlan());
+      }
+    } else if (message instanceof AddArtifactsRequest request) {
+      state = state(request.getUserContext().getUserId(), request.getSessionId());
+      if (state != null) {
+        state.uploads().note(request);
+      }
+    } else if (message instanceof ConfigRequest request) {
+      state = state(request.getUserContext().getUserId(), request.getSessionId());
+    } else if (message instanceof ReleaseSessionRequest request) {
+      SessionState ended = state(request.getUserContext().getUserId(), request.getSessionId());
+      // A session that moves to another server keeps its uploads.
+      if (ended != null && !HANDED_OVER.containsKey(ended)) {
+        ended.end();
+      }
+    }
+    Long since = state == null ? null : HANDED_OVER.get(state);
+    return since != null && System.nanoTime() - since < REFUSAL_NANOS;
+  }
+}

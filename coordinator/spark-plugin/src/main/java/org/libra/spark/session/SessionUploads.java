@@ -1,0 +1,229 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.OutputStream;
+import java.nio.file.Files;
+import java.nio.file.StandardCopyOption;
+import java.security.GeneralSecurityException;
+import java.security.SecureRandom;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import javax.crypto.Cipher;
+import javax.crypto.CipherInputStream;
+import javax.crypto.CipherOutputStream;
+import javax.crypto.spec.IvParameterSpec;
+import javax.crypto.spec.SecretKeySpec;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkEnv;
+import org.apache.spark.connect.proto.AddArtifactsRequest;
+import org.apache.spark.sql.artifact.ArtifactManager;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.storage.BlockData;
+import org.apache.spark.storage.BlockManager;
+import org.apache.spark.storage.CacheId;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Option;
+
+/**
+ * Files that the client of a session has uploaded: rows of its DataFrames, modules and jars.
+ *
+ * <p>They are kept beside the tables, because all Spark servers of one catalog can read that
+ * folder. Each file is encrypted with a key of its own, which only Libra has.
+ */
+final class SessionUploads {
+  static final String KIND = "upload";
+  private static final Logger LOG = LoggerFactory.getLogger(SessionUploads.class);
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final String FOLDER = "uploads";
+
+  /** How the names of rows begin. */
+  private static final String ROWS = "cache/";
+
+  private static final int KEY_BYTES = 32;
+
+  /**
+   * A folder with this suffix has one empty file, a reference, for each additional session that
+   * uses the upload.
+   */
+  private static final String SHARED = ".shared";
+
+  /** Settings with the maximum size of the uploads that are kept: of one session, and of all. */
+  private static final String SESSION_LIMIT = "spark.libra.uploads.maxPerSession";
+
+  private static final String TOTAL_LIMIT = "spark.libra.uploads.maxTotal";
+
+  private final SessionHolder holder;
+  private final SharedFolder folder;
+
+  /** The names of uploads that are not kept yet. */
+  private final Set<String> noted = ConcurrentHashMap.newKeySet();
+
+  SessionUploads(SessionHolder holder) {
+    this.holder = holder;
+    folder = new SharedFolder(holder);
+  }
+
+  void note(AddArtifactsRequest request) {
+    request.getBatch().getArtifactsList().forEach(artifact -> noted.add(artifact.getName()));
+    if (request.hasBeginChunk()) {
+      noted.add(request.getBeginChunk().getName());
+    }
+  }
+
+  /** Keeps what was uploaded since the last call. */
+  void save(SessionLog log) {
+    for (String name : Set.copyOf(noted)) {
+      noted.remove(name);
+      try (InputStream data = open(name)) {
+        checkRoom(log, data.available());
+        log.add(KIND, name, save(data), null);
+      } catch (IOException | GeneralSecurityException | RuntimeException error) {
+        LOG.warn("cannot keep {}", name, error);
+        log.setLoss(KIND + " " + name, String.valueOf(error.getMessage()));
+      }
+    }
+  }
+
+  private void checkRoom(SessionLog log, long bytes) throws IOException {
+    long ofSession = bytes;
+    for (JsonNode upload : uploads(log)) {
+      ofSession += upload.path("bytes").asLong();
+    }
+    checkLimit(ofSession, SESSION_LIMIT, "1g");
+    Path all = folder.path(FOLDER);
+    long ofAll =
+        folder.files(all).exists(all) ? folder.files(all).getContentSummary(all).getLength() : 0;
+    checkLimit(ofAll + bytes, TOTAL_LIMIT, "100g");
+  }
+
+  /** The limits are settings of the server, so no session can change them. */
+  private static void checkLimit(long bytes, String key, String byDefault) throws IOException {
+    long limit = SparkEnv.get().conf().getSizeAsBytes(key, byDefault);
+    if (bytes > limit) {
+      throw new IOException(
+          "the uploads would have " + bytes + " bytes, and " + key + " allows " + limit);
+    }
+  }
+
+  private static List<JsonNode> uploads(SessionLog log) throws IOException {
+    List<JsonNode> uploads = new ArrayList<>();
+    for (SessionLog.Entry entry : log.entries()) {
+      if (entry.kind().equals(KIND)) {
+        uploads.add(JSON.readTree(entry.value()));
+      }
+    }
+    return uploads;
+  }
+
+  /** The data of an upload, as Spark keeps it. */
+  private InputStream open(String name) throws IOException {
+    ArtifactManager artifacts = holder.artifactManager();
+    if (!name.startsWith(ROWS)) {
+      return Files.newInputStream(artifacts.artifactPath().resolve(withoutFragment(name)));
+    }
+    Option<CacheId> id = artifacts.getCachedBlockId(name.substring(ROWS.length()));
+    BlockManager blocks = SparkEnv.get().blockManager();
+    Option<BlockData> data = id.isEmpty() ? Option.empty() : blocks.getLocalBytes(id.get());
+    if (data.isEmpty()) {
+      throw new IOException("Spark no longer has the rows");
+    }
+    try (InputStream rows = data.get().toInputStream()) {
+      return new ByteArrayInputStream(rows.readAllBytes());
+    } finally {
+      blocks.releaseLock(id.get(), Option.empty());
+    }
+  }
+
+  private String save(InputStream data) throws IOException, GeneralSecurityException {
+    byte[] key = new byte[KEY_BYTES];
+    new SecureRandom().nextBytes(key);
+    Path file = new Path(folder.path(FOLDER), UUID.randomUUID().toString());
+    ObjectNode json = JSON.createObjectNode();
+    try (OutputStream out =
+        new CipherOutputStream(folder.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
+      json.put("bytes", data.transferTo(out));
+    }
+    json.put("file", file.toString());
+    json.put("key", Base64.getEncoder().encodeToString(key));
+    return json.toString();
+  }
+
+  /** Each key encrypts only one file, so the counter can always begin with 0. */
+  private static Cipher cipher(int mode, byte[] key) throws GeneralSecurityException {
+    Cipher cipher = Cipher.getInstance("AES/CTR/NoPadding");
+    cipher.init(mode, new SecretKeySpec(key, "AES"), new IvParameterSpec(new byte[16]));
+    return cipher;
+  }
+
+  /** Uploads a file again, as the client did. */
+  void restore(String name, JsonNode upload) throws IOException, GeneralSecurityException {
+    Path file = new Path(upload.path("file").asText());
+    Cipher cipher = cipher(Cipher.DECRYPT_MODE, upload.path("key").binaryValue());
+    java.nio.file.Path copy = Files.createTempFile("upload", "");
+    try (InputStream data = new CipherInputStream(folder.files(file).open(file), cipher)) {
+      Files.copy(data, copy, StandardCopyOption.REPLACE_EXISTING);
+    }
+    int fragment = name.indexOf('#');
+    Option<String> unpackedAs =
+        fragment < 0 ? Option.empty() : Option.apply(name.substring(fragment + 1));
+    // Spark moves the file.
+    holder.addArtifact(java.nio.file.Path.of(withoutFragment(name)), copy, unpackedAs);
+    Files.deleteIfExists(copy);
+  }
+
+  /**
+   * Adds a clone's reference to an upload, because the session that it was cloned from has the same
+   * file.
+   */
+  void share(JsonNode upload) throws IOException {
+    Path reference = new Path(upload.path("file").asText() + SHARED, UUID.randomUUID().toString());
+    folder.files(reference).create(reference).close();
+  }
+
+  /** Deletes the files of a session that has ended, unless another session needs them. */
+  void delete(SessionLog log) {
+    try {
+      for (JsonNode upload : uploads(log)) {
+        release(new Path(upload.path("file").asText()));
+      }
+    } catch (IOException error) {
+      LOG.warn("cannot delete the uploads of a session", error);
+    }
+  }
+
+  /**
+   * Removes one reference, or the file if no reference is left. In an object store, two sessions
+   * may remove the same reference. Then the file is never deleted.
+   */
+  private void release(Path file) throws IOException {
+    FileSystem files = folder.files(file);
+    Path references = file.suffix(SHARED);
+    if (files.exists(references)) {
+      for (FileStatus reference : files.listStatus(references)) {
+        if (files.delete(reference.getPath(), false)) {
+          return;
+        }
+      }
+      files.delete(references, true);
+    }
+    files.delete(file, false);
+  }
+
+  /** The name of an archive can end with that of the folder for its content. */
+  private static String withoutFragment(String name) {
+    int fragment = name.indexOf('#');
+    return fragment < 0 ? name : name.substring(0, fragment);
+  }
+}

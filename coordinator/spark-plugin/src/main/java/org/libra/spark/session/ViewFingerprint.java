@@ -1,0 +1,327 @@
+package org.libra.spark.session;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.google.common.hash.Hasher;
+import com.google.common.hash.Hashing;
+import java.nio.charset.StandardCharsets;
+import java.time.ZoneId;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import java.util.SortedSet;
+import java.util.TreeSet;
+import java.util.function.LongUnaryOperator;
+import org.apache.spark.api.python.PythonFunction;
+import org.apache.spark.package$;
+import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.analysis.NamedRelation;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.Alias;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.expressions.ExprId;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.ExpressionWithRandomSeed;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.TimeZoneAwareExpression;
+import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
+import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.ObjectType;
+import org.libra.spark.common.PlanRewrite;
+import scala.Product;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Tells whether a view that was created again computes the same rows as the one that was lost.
+ *
+ * <p>Spark resolves a DataFrame when its view is created. The same call gives another plan if a
+ * table, a file or a stored function has changed since. So the fingerprint is a hash of the
+ * resolved plan. Spark's own {@code semanticHash} will not do: it depends on ids and objects of one
+ * process.
+ *
+ * <p>Each release of Spark has other plans. Between releases, only an outline is compared: the
+ * columns of the view, the tables that it reads with their columns, and the views that it reads.
+ */
+final class ViewFingerprint {
+  /**
+   * These nodes name each column that they use. So a new column of a table below them changes
+   * nothing for them.
+   */
+  private static final Set<String> NAME_THEIR_COLUMNS =
+      Set.of(
+          "Aggregate",
+          "Filter",
+          "Generate",
+          "GlobalLimit",
+          "Join",
+          "LocalLimit",
+          "Project",
+          "Sort",
+          "SubqueryAlias",
+          "Window");
+
+  /** Fields with numbers that each process counts up. */
+  private static final Set<String> COUNTERS = Set.of("id", "cteId", "loopId");
+
+  /** Fields that depend on the server or the time, and do not change rows. */
+  private static final Set<String> IGNORED =
+      Set.of(
+          "numSlices",
+          "statsOpt",
+          "originStats",
+          "createTimeMs",
+          "owner",
+          "properties",
+          "dataframeId");
+
+  private final Hasher hash = Hashing.sha256().newHasher();
+
+  /** For each id of this process, a label that is the same in all processes. */
+  private final Map<Object, String> labels = new HashMap<>();
+
+  private final SortedSet<String> tables = new TreeSet<>();
+  private final SortedSet<String> views = new TreeSet<>();
+  private int leaves;
+  private int numbered;
+
+  private ViewFingerprint() {}
+
+  /**
+   * The fingerprint of a view's plan. Its field {@code views} lists the temporary views that the
+   * plan reads.
+   */
+  static ObjectNode of(LogicalPlan plan) {
+    ViewFingerprint found = new ViewFingerprint();
+    String columns = columns(plan);
+    found.add(columns);
+    found.addPlan(plan, true);
+    ObjectNode json = JsonNodeFactory.instance.objectNode();
+    json.put("spark", package$.MODULE$.SPARK_VERSION());
+    json.put("plan", found.hash.hash().toString());
+    json.put(
+        "outline",
+        Hashing.sha256()
+            .hashString(columns + found.tables + found.views, StandardCharsets.UTF_8)
+            .toString());
+    found.views.forEach(json.putArray("views")::add);
+    ArrayNode seeds = json.putArray("seeds");
+    mapSeeds(
+        plan,
+        seed -> {
+          seeds.add(seed);
+          return seed;
+        });
+    return json;
+  }
+
+  /** Whether the plan has this fingerprint. */
+  static boolean matches(LogicalPlan plan, JsonNode fingerprint) {
+    ObjectNode own = of(plan);
+    String part = own.path("spark").equals(fingerprint.path("spark")) ? "plan" : "outline";
+    return own.path(part).equals(fingerprint.path(part));
+  }
+
+  /** Whether the plan reads a table of this name, in any schema. */
+  static boolean readsTable(LogicalPlan plan, String name) {
+    ViewFingerprint found = new ViewFingerprint();
+    found.addPlan(plan, true);
+    return found.tables.stream()
+        .anyMatch(table -> table.contains("." + name.toLowerCase(Locale.ROOT) + " "));
+  }
+
+  /**
+   * The plan with the seeds of the lost view, so that {@code rand()} and {@code uuid()} give the
+   * same values.
+   */
+  static LogicalPlan withSeeds(LogicalPlan plan, JsonNode fingerprint) {
+    Iterator<JsonNode> seeds = fingerprint.path("seeds").iterator();
+    return mapSeeds(plan, seed -> seeds.hasNext() ? seeds.next().asLong() : seed);
+  }
+
+  private static LogicalPlan mapSeeds(LogicalPlan plan, LongUnaryOperator next) {
+    return plan.transformAllExpressionsWithSubqueries(
+        new PlanRewrite<Expression>(
+            it -> {
+              if (it instanceof ExpressionWithRandomSeed random
+                  && random.seedExpression() instanceof Literal literal
+                  && literal.value() instanceof Number seed) {
+                long wanted = next.applyAsLong(seed.longValue());
+                if (wanted == seed.longValue()) {
+                  return it;
+                }
+                Expression seeded = random.withNewSeed(wanted);
+                // The function uniform forgets its time zone with its seed.
+                return it instanceof TimeZoneAwareExpression zoned && zoned.timeZoneId().isDefined()
+                    ? (Expression)
+                        ((TimeZoneAwareExpression) seeded).withTimeZone(zoned.timeZoneId().get())
+                    : seeded;
+              }
+              return it;
+            }));
+  }
+
+  private static String columns(LogicalPlan plan) {
+    return plan.schema().sql();
+  }
+
+  /**
+   * @param usesAllColumns whether the node above depends on all columns of this one, as {@code
+   *     EXCEPT} does
+   */
+  private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
+    add(plan.nodeName());
+    for (LogicalPlan child : CollectionConverters.asJava(plan.children())) {
+      addPlan(child, !NAME_THEIR_COLUMNS.contains(plan.nodeName()));
+    }
+    String table = tableName(plan);
+    if (table != null) {
+      addTable(plan, table);
+    } else if (plan instanceof View view) {
+      if (view.isTempView()) {
+        views.add(view.desc().identifier().table().toLowerCase(Locale.ROOT));
+      }
+    } else if (plan instanceof LocalRelation local) {
+      addRows(local);
+    } else if (!(plan instanceof SubqueryAlias)) {
+      addFields(plan);
+    }
+    if (usesAllColumns) {
+      addValue(plan.output());
+    }
+  }
+
+  /** Null if the node reads no table and no files. */
+  private static String tableName(LogicalPlan plan) {
+    if (plan instanceof LogicalRelation table) {
+      return table.catalogTable().isDefined() ? table.catalogTable().get().qualifiedName() : "";
+    }
+    if (plan instanceof HiveTableRelation table) {
+      return table.tableMeta().qualifiedName();
+    }
+    return plan instanceof NamedRelation table ? table.name() : null;
+  }
+
+  private void addTable(LogicalPlan plan, String name) {
+    add(name);
+    tables.add(name.toLowerCase(Locale.ROOT) + " " + columns(plan));
+    leaves++;
+    for (Attribute column : CollectionConverters.asJava(plan.output())) {
+      labels.put(column.exprId(), leaves + "." + column.name());
+    }
+    if (plan instanceof LogicalRelation table
+        && table.relation() instanceof HadoopFsRelation files) {
+      add(files.fileFormat().getClass().getName());
+      addSorted(files.location().rootPaths());
+      addSorted(files.options());
+    } else if (plan instanceof HiveTableRelation table) {
+      add(table.tableMeta().storage().locationUri().toString());
+    }
+  }
+
+  /** Spark computes some rows while it resolves a DataFrame, for example those of {@code tail}. */
+  private void addRows(LocalRelation local) {
+    UnsafeProjection toBytes = null;
+    for (InternalRow row : CollectionConverters.asJava(local.data())) {
+      if (toBytes == null && !(row instanceof UnsafeRow)) {
+        toBytes = UnsafeProjection.create(local.schema());
+      }
+      hash.putInt((row instanceof UnsafeRow ? row : toBytes.apply(row)).hashCode());
+    }
+    addValue(local.output());
+  }
+
+  private void addFields(Product node) {
+    for (int i = 0; i < node.productArity(); i++) {
+      Object value = node.productElement(i);
+      String field = node.productElementName(i);
+      if (value instanceof Long && COUNTERS.contains(field)) {
+        addLabel(value);
+      } else if (!IGNORED.contains(field)
+          && !(node instanceof LogicalPlan plan && isChild(value, plan))) {
+        addValue(value);
+      }
+    }
+  }
+
+  /** Whether the value is a child of the node, or a list of its children. */
+  private static boolean isChild(Object value, LogicalPlan node) {
+    Object first =
+        value instanceof scala.collection.Seq<?> list && list.nonEmpty() ? list.head() : value;
+    return CollectionConverters.asJava(node.children()).stream().anyMatch(child -> child == first);
+  }
+
+  /** Leaves out objects of unknown classes, because their texts may contain addresses. */
+  private void addValue(Object value) {
+    if (value instanceof LogicalPlan plan) {
+      addPlan(plan, true);
+    } else if (value instanceof Attribute column) {
+      // Without the name: some names that Spark invents contain ids.
+      addLabel(column.exprId());
+      addValue(column.dataType());
+    } else if (value instanceof Alias alias) {
+      addValue(alias.child());
+      addLabel(alias.exprId());
+    } else if (value instanceof ExprId) {
+      addLabel(value);
+    } else if (value instanceof Literal literal) {
+      add(literal.dataType() instanceof ObjectType ? "object" : literal.sql());
+    } else if (value instanceof DataType type) {
+      add(type.catalogString());
+    } else if (value instanceof CatalogTable table) {
+      add(table.qualifiedName());
+    } else if (value instanceof PythonFunction function) {
+      hash.putInt(function.command().hashCode());
+    } else if (value instanceof scala.Option<?> option) {
+      addValue(option.isDefined() ? option.get() : "none");
+    } else if (value instanceof scala.collection.Seq<?> list) {
+      hash.putInt(list.size());
+      CollectionConverters.asJava(list).forEach(this::addValue);
+    } else if (value instanceof Product node && isPartOfPlans(node)) {
+      add(node.productPrefix());
+      addFields(node);
+    } else if (value instanceof String
+        || value instanceof Number
+        || value instanceof Boolean
+        || value instanceof Enum
+        || value instanceof scala.Enumeration.Value
+        || value instanceof ZoneId) {
+      add(value.toString());
+    }
+  }
+
+  private static boolean isPartOfPlans(Product node) {
+    String type = node.getClass().getName();
+    return node instanceof Expression
+        || type.startsWith("scala.Tuple")
+        || type.endsWith("HiveFunctionWrapper")
+        || (type.startsWith("org.apache.spark.sql.catalyst.") && !type.contains(".encoders."));
+  }
+
+  private void addSorted(scala.collection.Iterable<?> values) {
+    List<String> texts = new ArrayList<>();
+    CollectionConverters.asJava(values).forEach(it -> texts.add(it.toString()));
+    texts.stream().sorted().forEach(this::add);
+  }
+
+  private void addLabel(Object id) {
+    add(labels.computeIfAbsent(id, unknown -> "#" + numbered++));
+  }
+
+  private void add(String text) {
+    hash.putInt(text.length()).putUnencodedChars(text);
+  }
+}

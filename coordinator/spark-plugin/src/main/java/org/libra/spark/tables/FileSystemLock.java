@@ -1,0 +1,262 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.libra.spark.common.Driver;
+import org.libra.spark.usage.Operations;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A lock between Spark servers, made of empty files in a folder that they share.
+ *
+ * <p>Each server puts a ticket with a number into the folder, and waits until no ticket before its
+ * own is left. This is Lamport's bakery algorithm ("A new solution of Dijkstra's concurrent
+ * programming problem", 1974). The file system has to list a new file at once. It needs no atomic
+ * creation and no times of files.
+ *
+ * <p>A server shows that it lives with heartbeats: files whose names change. A waiter removes a
+ * ticket that has had no new heartbeat for {@link #DEAD_AFTER_NANOS}. A ticket is never written
+ * again, so its owner can see that it is gone.
+ */
+public final class FileSystemLock {
+  private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
+  private static final long RENEW_EVERY_MS = 3_000;
+  private static final long DEAD_AFTER_NANOS = TimeUnit.SECONDS.toNanos(20);
+  private static final long FIRST_PAUSE_MS = 5;
+  private static final long LONGEST_PAUSE_MS = 200;
+  // Plug-ins of other releases read these names.
+  private static final String TICKET = "turn-";
+
+  /** A ticket without a number. It may get a lower number than the tickets that exist. */
+  private static final String CHOOSING = "turn-choosing-";
+
+  private static final String EXCLUSIVE = "-x-";
+  private static final String SHARED = "-s-";
+  private static final String OPERATION_END = "_";
+  private static final String HEARTBEAT = "alive-";
+
+  private final String table;
+  private final FileSystem fs;
+  private final Path folder;
+  private final boolean isExclusive;
+
+  /** The end of the names of this lock's ticket and heartbeats. */
+  private final String id = UUID.randomUUID().toString();
+
+  private final CountDownLatch released = new CountDownLatch(1);
+  private volatile Path ticket;
+  private Path heartbeat;
+
+  /** The operations that get the lock before this one. */
+  private volatile Set<String> earlier = Set.of();
+
+  private FileSystemLock(String table, FileSystem fs, Path folder, boolean isExclusive) {
+    this.table = table;
+    this.fs = fs;
+    this.folder = folder;
+    this.isExclusive = isExclusive;
+  }
+
+  /**
+   * Waits for the lock.
+   *
+   * @param table what the lock protects, in the words of users
+   * @param folder names the lock; other files in it are ignored
+   * @param isExclusive false to share the lock with others that do
+   */
+  @SuppressWarnings("try")
+  public static FileSystemLock take(String table, FileSystem fs, Path folder, boolean isExclusive)
+      throws IOException, InterruptedException {
+    FileSystemLock lock = new FileSystemLock(table, fs, folder, isExclusive);
+    try (Operations.Wait wait = Operations.waitFor(table, () -> lock.earlier)) {
+      lock.chooseNumber();
+      lock.startHeartbeats();
+      lock.await();
+      return lock;
+    } catch (IOException | InterruptedException | RuntimeException error) {
+      lock.release();
+      throw error;
+    }
+  }
+
+  private void chooseNumber() throws IOException {
+    // Others can read from the name which operation they wait for. A job group of a batch can be
+    // any text.
+    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.request() + OPERATION_END + id;
+    Path choosing = new Path(folder, CHOOSING + name);
+    ticket = choosing;
+    Folders.createEmptyFile(fs, choosing);
+    long last = 0;
+    for (FileStatus other : Folders.list(fs, folder)) {
+      last = Math.max(last, number(other.getPath().getName()));
+    }
+    // Names are in the order of numbers.
+    Path numbered = new Path(folder, String.format("%s%019d%s", TICKET, last + 1, name));
+    Folders.createEmptyFile(fs, numbered);
+    ticket = numbered;
+    if (!fs.delete(choosing, false)) {
+      // Others have stopped waiting for this ticket, so its number may be before that of the lock's
+      // owner.
+      throw lost();
+    }
+  }
+
+  private void await() throws IOException, InterruptedException {
+    Map<Path, Observed> observed = new HashMap<>();
+    long pauseMs = FIRST_PAUSE_MS;
+    // Twice, because a listing is not atomic: it can miss both names of a ticket that gets its
+    // number meanwhile.
+    while (hasOthersBefore(observed) || hasOthersBefore(observed)) {
+      Thread.sleep(pauseMs);
+      pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
+    }
+  }
+
+  /**
+   * The last signs of life of another's ticket, and since when this server has seen them, by {@link
+   * System#nanoTime}.
+   */
+  private record Observed(long modifiedAt, List<Path> heartbeats, long since) {}
+
+  private boolean hasOthersBefore(Map<Path, Observed> observed) throws IOException {
+    Set<String> waitsFor = new HashSet<>();
+    // A slow listing must not count as silence of the others.
+    long listedAfter = System.nanoTime();
+    FileStatus[] files = Folders.list(fs, folder);
+    for (FileStatus other : files) {
+      Path path = other.getPath();
+      if (!isBefore(path.getName())) {
+        continue;
+      }
+      Observed now =
+          new Observed(other.getModificationTime(), heartbeats(path, files), System.nanoTime());
+      Observed before = observed.get(path);
+      if (before == null
+          || before.modifiedAt() != now.modifiedAt()
+          || !before.heartbeats().equals(now.heartbeats())) {
+        observed.put(path, now);
+      } else if (listedAfter - before.since() > DEAD_AFTER_NANOS) {
+        LOG.warn("removing {}: the Spark server that made it no longer renews it", path);
+        fs.delete(path, false);
+        for (Path last : now.heartbeats()) {
+          fs.delete(last, false);
+        }
+        continue;
+      }
+      waitsFor.add(operation(path.getName()));
+    }
+    earlier = waitsFor;
+    return !waitsFor.isEmpty();
+  }
+
+  private static List<Path> heartbeats(Path ticket, FileStatus[] files) {
+    String id = ticket.getName().substring(ticket.getName().lastIndexOf(OPERATION_END) + 1);
+    return Arrays.stream(files)
+        .map(FileStatus::getPath)
+        .filter(path -> path.getName().startsWith(HEARTBEAT) && path.getName().endsWith(id))
+        .sorted()
+        .toList();
+  }
+
+  /** The operation that has this ticket; empty if it is not known. */
+  private static String operation(String ticket) {
+    int kind = Math.max(ticket.indexOf(EXCLUSIVE), ticket.indexOf(SHARED));
+    int end = ticket.indexOf(OPERATION_END, kind);
+    return end < 0 ? "" : ticket.substring(kind + SHARED.length(), end);
+  }
+
+  /** Whether a file is a ticket that this server has to wait for. */
+  private boolean isBefore(String other) {
+    String own = ticket.getName();
+    boolean conflicts = other.startsWith(TICKET) && (isExclusive || other.contains(EXCLUSIVE));
+    return conflicts && (other.startsWith(CHOOSING) || other.compareTo(own) < 0);
+  }
+
+  /** The number of a ticket; 0 for other files. */
+  private static long number(String name) {
+    boolean hasNumber = name.startsWith(TICKET) && !name.startsWith(CHOOSING);
+    return hasNumber ? Long.parseLong(name.substring(TICKET.length(), TICKET.length() + 19)) : 0;
+  }
+
+  /** Each lock has a thread, so that a file system that hangs costs no lock on another one. */
+  private void startHeartbeats() {
+    Thread thread =
+        new Thread(
+            () -> {
+              try {
+                for (long count = 1;
+                    !released.await(RENEW_EVERY_MS, TimeUnit.MILLISECONDS);
+                    count++) {
+                  renew(count);
+                }
+              } catch (InterruptedException error) {
+                LOG.warn("the lock on {} is no longer renewed", table, error);
+              }
+            },
+            "libra-lock");
+    thread.setDaemon(true);
+    thread.start();
+  }
+
+  private synchronized void renew(long count) {
+    try {
+      // Without this check, a heartbeat would create the folder of a dropped table again.
+      if (!fs.exists(ticket)) {
+        return;
+      }
+      Path last = heartbeat;
+      heartbeat = new Path(folder, HEARTBEAT + count + OPERATION_END + id);
+      Folders.createEmptyFile(fs, heartbeat);
+      if (last != null) {
+        fs.delete(last, false);
+      }
+      // The plug-in of 48bcabc knows no heartbeats. It looks at this time, which only some file
+      // systems keep.
+      fs.setTimes(ticket, System.currentTimeMillis(), -1);
+    } catch (IOException | RuntimeException error) {
+      LOG.warn("cannot renew {}", ticket, error);
+    }
+  }
+
+  /**
+   * Fails if another server has taken this one for dead, for example because it was suspended. To
+   * be called before each step that deletes or publishes files.
+   */
+  public void check() throws IOException {
+    if (!fs.exists(ticket)) {
+      throw lost();
+    }
+  }
+
+  private IOException lost() {
+    return new IOException(
+        "this Spark server has lost its lock on "
+            + table
+            + ": it has not answered for too long, or the folder was deleted");
+  }
+
+  public synchronized void release() {
+    released.countDown();
+    try {
+      for (Path file : Arrays.asList(ticket, heartbeat)) {
+        if (file != null) {
+          fs.delete(file, false);
+        }
+      }
+    } catch (IOException error) {
+      LOG.warn("cannot remove {}: others wait until it is taken for dead", ticket, error);
+    }
+  }
+}

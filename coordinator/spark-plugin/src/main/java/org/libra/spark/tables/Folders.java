@@ -1,0 +1,73 @@
+package org.libra.spark.tables;
+
+import java.io.File;
+import java.io.FileNotFoundException;
+import java.io.IOException;
+import java.nio.file.DirectoryNotEmptyException;
+import java.nio.file.Files;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
+
+/** Works in folders that other writers create and remove at the same time. */
+public final class Folders {
+  private static final int MAX_ATTEMPTS = 10;
+
+  private Folders() {}
+
+  /** The entries of a folder. A folder that does not exist has none. */
+  static FileStatus[] list(FileSystem fs, Path folder) throws IOException {
+    try {
+      return fs.listStatus(folder);
+    } catch (FileNotFoundException missing) {
+      return new FileStatus[0];
+    }
+  }
+
+  /**
+   * Creates an empty file and its folder. It tries again, because another writer may remove the
+   * empty folder.
+   */
+  static void createEmptyFile(FileSystem fs, Path file) throws IOException {
+    for (int attempt = 1; ; attempt++) {
+      try {
+        fs.create(file, true).close();
+        return;
+      } catch (IOException error) {
+        if (attempt == MAX_ATTEMPTS) {
+          throw error;
+        }
+      }
+    }
+  }
+
+  /** Removes a folder, unless there is something in it. */
+  public static void removeIfEmpty(FileSystem fs, Path folder) throws IOException {
+    try {
+      if ("file".equals(fs.getUri().getScheme())) {
+        // Hadoop first looks whether a local folder is empty, and then deletes whatever is in it.
+        Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
+      } else if (list(fs, folder).length == 0) {
+        // File systems differ in the error for a folder that is not empty, so that error has to be
+        // rare.
+        fs.delete(folder, false);
+      }
+    } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
+      // The last writer removes it.
+    }
+  }
+
+  /** Whether the path is the folder itself, or lies somewhere below it. */
+  public static boolean contains(Path folder, Path path) {
+    return path != null && (path.equals(folder) || contains(folder, path.getParent()));
+  }
+
+  /**
+   * Whether Spark ignores a file or folder of this name when it reads a table. Partitions may begin
+   * with {@code _}.
+   */
+  static boolean isHidden(String name) {
+    return name.startsWith(".") || (name.startsWith("_") && !name.contains("="));
+  }
+}

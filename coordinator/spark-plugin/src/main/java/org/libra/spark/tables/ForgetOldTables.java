@@ -1,0 +1,68 @@
+package org.libra.spark.tables;
+
+import java.util.List;
+import org.apache.spark.sql.catalyst.QualifiedTableName;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.libra.spark.common.PlanRewrite;
+import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Lets a session see the present columns and files of a table that it has used before.
+ *
+ * <p>Each session keeps the tables that it has read, with their columns. Before a statement is
+ * analysed, this rule makes the session forget those of its tables that somebody may have changed
+ * since.
+ */
+public final class ForgetOldTables extends Rule<LogicalPlan> {
+  private final SparkSession session;
+
+  public ForgetOldTables(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
+    return plan;
+  }
+
+  private LogicalPlan look(LogicalPlan node) {
+    if (node instanceof UnresolvedRelation relation) {
+      forgetIfOld(relation);
+    } else if (node instanceof InsertIntoStatement insert) {
+      look(insert.table());
+    } else if (node instanceof PlanWithUnresolvedIdentifier) {
+      // The table of an IDENTIFIER clause is not known yet.
+      session.sessionState().catalog().invalidateAllCachedTables();
+    }
+    return node;
+  }
+
+  private void forgetIfOld(UnresolvedRelation relation) {
+    SessionCatalog catalog = session.sessionState().catalog();
+    List<String> name = CollectionConverters.asJava(relation.multipartIdentifier());
+    int parts = name.size();
+    if (parts > 3 || (parts == 3 && !name.get(0).equalsIgnoreCase("spark_catalog"))) {
+      return;
+    }
+    Option<String> schema = parts == 1 ? Option.empty() : Option.apply(name.get(parts - 2));
+    TableIdentifier table =
+        catalog.qualifyIdentifier(new TableIdentifier(name.get(parts - 1), schema));
+    QualifiedTableName key =
+        new QualifiedTableName(table.catalog().get(), table.database().get(), table.table());
+    LogicalPlan known = catalog.getCachedTable(key);
+    if (known instanceof LogicalRelation
+        && !FreshFileLists.isCurrent((LogicalRelation) known, session)) {
+      catalog.invalidateCachedTable(key);
+    }
+  }
+}

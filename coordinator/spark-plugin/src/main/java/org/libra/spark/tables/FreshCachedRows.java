@@ -1,0 +1,234 @@
+package org.libra.spark.tables;
+
+import com.google.common.collect.MapMaker;
+import com.google.common.hash.Hashing;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.reflect.Field;
+import java.net.URI;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.CachedData;
+import org.apache.spark.sql.execution.columnar.CachedRDDBuilder;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
+import org.apache.spark.sql.execution.datasources.PartitionDirectory;
+import org.libra.spark.common.Driver;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.RecentEntries;
+import scala.Option;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Keeps a statement from reading old rows out of Spark's cache ({@code CACHE TABLE}, {@code
+ * cache()}).
+ *
+ * <p>Spark refreshes its cache only after writes of this server. This rule notes a fingerprint of
+ * the files from which each entry is computed. Before a statement uses the entry, the rule takes
+ * the fingerprint again. If it differs, the entry is replaced by an empty one, which the statement
+ * then fills.
+ *
+ * <p>A table's fingerprint is its {@linkplain TableVersions version}. Without a version, the files
+ * are listed. Sources that have no files, such as JDBC, stay cached.
+ */
+public final class FreshCachedRows extends Rule<LogicalPlan> {
+  /**
+   * The fingerprints of each entry's sources. Keys are compared by identity, and keep no entry in
+   * memory.
+   */
+  private static final Map<CachedRDDBuilder, List<String>> COMPUTED_FROM =
+      new MapMaker().weakKeys().makeMap();
+
+  /**
+   * The fingerprints at the moment when the program of a batch cached a plan, by the canonical
+   * plan.
+   */
+  private static final Map<LogicalPlan, List<String>> WHEN_CACHED = RecentEntries.upTo(100);
+
+  /** Held while entries are replaced. */
+  private static final Object REBUILD = new Object();
+
+  private final SparkSession session;
+
+  public FreshCachedRows(SparkSession session) {
+    this.session = session;
+  }
+
+  /** An entry of the cache, and the present fingerprints of its sources. */
+  private record Entry(CachedData cached, List<String> sources) {
+    CachedRDDBuilder rows() {
+      return cached.cachedRepresentation().cacheBuilder();
+    }
+  }
+
+  /**
+   * Whether this thread plans an entry anew. The user needs no rights for that: their own plan was
+   * checked.
+   */
+  public static boolean isRebuilding() {
+    return Thread.holdsLock(REBUILD);
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    CacheManager cache = session.sharedState().cacheManager();
+    // A program can fill a new entry with a plan that has passed this rule before. A client of
+    // Spark Connect cannot.
+    if (Driver.request().isEmpty()
+        && !isRebuilding()
+        && Driver.isInside(CacheManager.class, "cacheQueryInternal")) {
+      WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
+    }
+    if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
+      return plan;
+    }
+    synchronized (REBUILD) {
+      // Again, because another statement may have replaced them meanwhile.
+      List<Entry> entries = outdated(plan, cache);
+      // An entry can be computed from another one. So all are removed first, and the smaller plans
+      // come back first.
+      entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
+      entries.sort(
+          Comparator.comparingInt(entry -> PlanRewrite.nodes(entry.cached().plan()).size()));
+      entries.forEach(entry -> cacheAgain(entry, cache));
+    }
+    return plan;
+  }
+
+  private void cacheAgain(Entry entry, CacheManager cache) {
+    LogicalPlan plan = entry.cached().plan();
+    cache.cacheQuery(session, plan, entry.rows().tableName(), entry.rows().storageLevel());
+    cache
+        .lookupCachedData(session, plan)
+        .foreach(
+            added ->
+                COMPUTED_FROM.put(added.cachedRepresentation().cacheBuilder(), entry.sources()));
+  }
+
+  /**
+   * The entries that the plan can use, and that are not known to be right. A new entry is not: it
+   * may have an old list.
+   */
+  private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
+    List<LogicalPlan> parts =
+        PlanRewrite.nodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
+    List<Entry> outdated = new ArrayList<>();
+    for (CachedData cached : entries(cache)) {
+      if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
+        Entry entry = new Entry(cached, fingerprints(cached.plan()));
+        COMPUTED_FROM.computeIfAbsent(
+            entry.rows(), rows -> WHEN_CACHED.remove(cached.plan().canonicalized()));
+        if (!entry.sources().isEmpty()
+            && !entry.sources().equals(COMPUTED_FROM.get(entry.rows()))) {
+          outdated.add(entry);
+        }
+      }
+    }
+    return outdated;
+  }
+
+  /** Spark has no method that lists its cache. */
+  @SuppressWarnings("unchecked")
+  private static List<CachedData> entries(CacheManager cache) {
+    try {
+      Field entries = CacheManager.class.getDeclaredField("cachedData");
+      entries.setAccessible(true);
+      return CollectionConverters.asJava((Seq<CachedData>) entries.get(cache));
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark has another CacheManager", error);
+    }
+  }
+
+  /**
+   * One fingerprint for each source of the plan that has files. None if the folder of a source is
+   * gone: then the cached rows are all that is left of it.
+   */
+  private List<String> fingerprints(LogicalPlan plan) {
+    List<String> fingerprints = new ArrayList<>();
+    for (LogicalPlan node : PlanRewrite.nodes(plan)) {
+      FileIndex list = FreshFileLists.listOf(node);
+      if (list != null) {
+        TableVersions.Version version = TableVersions.of(node, session);
+        if (version == null && !FreshFileLists.refresh(list, session)) {
+          return List.of();
+        }
+        fingerprints.add(version == null ? String.valueOf(hash(list)) : version.name());
+      } else if (node instanceof HiveTableRelation table) {
+        fingerprints.add(String.valueOf(hash(table.tableMeta())));
+      }
+    }
+    return fingerprints;
+  }
+
+  private static long hash(FileIndex list) {
+    Seq<Expression> noFilters = CollectionConverters.asScala(List.<Expression>of()).toList();
+    long sum = 0;
+    for (PartitionDirectory partition :
+        CollectionConverters.asJava(list.listFiles(noFilters, noFilters))) {
+      for (FileStatusWithMetadata file : CollectionConverters.asJava(partition.files())) {
+        sum += hash(file.fileStatus(), partition.values().hashCode());
+      }
+    }
+    return sum;
+  }
+
+  /** Hive's reader keeps no list of files. */
+  private long hash(CatalogTable table) {
+    Configuration conf = session.sessionState().newHadoopConf();
+    try {
+      if (table.partitionColumnNames().isEmpty()) {
+        return hash(table.location(), 0, conf);
+      }
+      long sum = 0;
+      for (CatalogTablePartition partition :
+          CollectionConverters.asJava(
+              session
+                  .sessionState()
+                  .catalog()
+                  .listPartitions(table.identifier(), Option.empty()))) {
+        sum += hash(partition.location(), partition.spec().hashCode(), conf);
+      }
+      return sum;
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+
+  private static long hash(URI location, int partition, Configuration conf) throws IOException {
+    Path folder = new Path(location);
+    FileSystem fs = folder.getFileSystem(conf);
+    long sum = 0;
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      if (!Folders.isHidden(entry.getPath().getName())) {
+        sum +=
+            entry.isDirectory()
+                ? hash(entry.getPath().toUri(), partition, conf)
+                : hash(entry, partition);
+      }
+    }
+    return sum;
+  }
+
+  /** The hashes of files are added up, so the order of a listing does not matter. */
+  private static long hash(FileStatus file, int partition) {
+    String text =
+        file.getPath() + " " + file.getLen() + " " + file.getModificationTime() + " " + partition;
+    return Hashing.murmur3_128().hashUnencodedChars(text).asLong();
+  }
+}

@@ -1,0 +1,201 @@
+package org.libra.spark.tables;
+
+import com.google.common.collect.MapMaker;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Set;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.Catalog;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.common.Driver;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.tables.TableVersions.Version;
+import scala.Option;
+
+/**
+ * Lets each statement see the files that exist when it begins.
+ *
+ * <p>Spark lists the files of a table once and keeps the list in the plan. A session, and each of
+ * its temporary views, would so not see what others write. After each analysis, this rule notes the
+ * lists that are new. Before each execution, it refreshes all lists that are not known to be right.
+ *
+ * <p>A list is known to be right if the table still has the same {@linkplain TableVersions
+ * version}. Without a version, for example for files that are read by their path, it is right only
+ * for the request that made it.
+ */
+public final class FreshFileLists extends Rule<LogicalPlan> {
+  /**
+   * The version or the request that a list was made for. Keys are compared by identity, and keep no
+   * list in memory.
+   */
+  private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
+
+  /**
+   * The table's version when a list was first made. The plan's columns are that old, also after a
+   * refresh.
+   */
+  private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
+
+  private final SparkSession session;
+  private final boolean afterAnalysis;
+
+  private FreshFileLists(SparkSession session, boolean afterAnalysis) {
+    this.session = session;
+    this.afterAnalysis = afterAnalysis;
+  }
+
+  public static FreshFileLists afterAnalysis(SparkSession session) {
+    return new FreshFileLists(session, true);
+  }
+
+  public static FreshFileLists beforeExecution(SparkSession session) {
+    return new FreshFileLists(session, false);
+  }
+
+  /** The list of files that a node of a plan reads; null if it has none. */
+  static FileIndex listOf(LogicalPlan node) {
+    if (node instanceof LogicalRelation table
+        && table.relation() instanceof HadoopFsRelation files) {
+      return files.location();
+    }
+    // Formats that spark.sql.sources.useV1SourceList does not name.
+    return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files
+        ? files.fileIndex()
+        : null;
+  }
+
+  /** Whether a table's columns are known to be those that it has now. */
+  static boolean isCurrent(LogicalRelation table, SparkSession session) {
+    Version version = TableVersions.of(table, session);
+    return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    return plan.transformDownWithSubqueries(
+        new PlanRewrite<>(afterAnalysis ? this::noteIfNew : this::refreshIfOld));
+  }
+
+  private LogicalPlan noteIfNew(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (list == null || LISTED_FOR.containsKey(list)) {
+      return node;
+    }
+    Version version = TableVersions.of(node, session);
+    // A later version may come from a write that ended while the files were listed.
+    if (version != null && version.isOlderThan(Driver.operationStart())) {
+      FIRST_VERSION.put(list, version.name());
+      LISTED_FOR.putIfAbsent(list, version.name());
+    } else {
+      LISTED_FOR.putIfAbsent(list, request());
+    }
+    return node;
+  }
+
+  private LogicalPlan refreshIfOld(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    // A micro-batch of a stream reads exactly the files that its source has chosen.
+    if (list == null || node.isStreaming()) {
+      return node;
+    }
+    Path folder = TableVersions.folder(node);
+    if (folder != null && isRefreshTable()) {
+      // Spark refreshes only this session. A new version refreshes all, on every server.
+      TableVersions.change(Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
+    }
+    Version version = TableVersions.of(node, session);
+    String wanted = version == null ? request() : version.name();
+    // Other statements of the session may use the same list.
+    synchronized (list) {
+      // Without an id nothing tells a new request from the last one.
+      if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
+        return node;
+      }
+      if (list instanceof MetadataLogFileIndex && node instanceof LogicalRelation table) {
+        return withNewLog(table, (HadoopFsRelation) table.relation(), wanted);
+      }
+      if (refresh(list, session)) {
+        LISTED_FOR.put(list, wanted);
+      }
+      return node;
+    }
+  }
+
+  /**
+   * Names the present request; empty if there is none. The name changes with each write, because a
+   * script may read it.
+   */
+  private static String request() {
+    String id = Driver.request();
+    return id.isEmpty() ? "" : id + " " + TableVersions.changes();
+  }
+
+  /**
+   * Lists the files again, unless their folder is gone. Then it returns false and keeps the list: a
+   * read has to fail, as in plain Spark, and must not succeed without rows.
+   */
+  static boolean refresh(FileIndex list, SparkSession session) {
+    if (list instanceof InMemoryFileIndex
+        && list.rootPaths().size() == 1
+        && isGone(list.rootPaths().head(), session)) {
+      return false;
+    }
+    synchronized (list) {
+      list.refresh();
+    }
+    return true;
+  }
+
+  private static boolean isGone(Path folder, SparkSession session) {
+    try {
+      return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
+    } catch (IOException error) {
+      // The list may have credentials of its own. If it fails too, it reports the error.
+      return false;
+    }
+  }
+
+  /**
+   * Whether REFRESH TABLE or {@code catalog.refreshTable} handles this plan. The second has no
+   * command of its own.
+   */
+  private static boolean isRefreshTable() {
+    return Driver.isInside(Catalog.class, "refreshTable");
+  }
+
+  /**
+   * A folder that a stream has written has a log of its files. Its list does nothing on {@code
+   * refresh}.
+   */
+  private static LogicalPlan withNewLog(
+      LogicalRelation table, HadoopFsRelation files, String operation) {
+    MetadataLogFileIndex old = (MetadataLogFileIndex) files.location();
+    FileIndex list =
+        new MetadataLogFileIndex(
+            files.sparkSession(),
+            old.rootPaths().head(),
+            files.options(),
+            Option.apply(files.schema()));
+    LISTED_FOR.put(list, operation);
+    HadoopFsRelation relation =
+        files.copy(
+            list,
+            files.partitionSchema(),
+            files.dataSchema(),
+            files.bucketSpec(),
+            files.fileFormat(),
+            files.options(),
+            files.sparkSession());
+    return table.copy(
+        relation, table.output(), table.catalogTable(), table.isStreaming(), table.stream());
+  }
+}

@@ -1,0 +1,105 @@
+package org.libra.spark.tables;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.connect.proto.ConfigRequest;
+import org.apache.spark.connect.proto.ConfigResponse;
+import org.apache.spark.connect.proto.KeyValue;
+import org.apache.spark.sql.RowFactory;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.SetCommand;
+import org.apache.spark.sql.internal.SQLConf;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
+import org.sparkproject.connect.grpc.ServerCall;
+import scala.Tuple2;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Ignores it, with a note, if a session sets a commit protocol to Spark's default.
+ *
+ * <p>Many programs do that, and lose nothing by it: the plug-in's protocols extend Spark's. Any
+ * other protocol is still refused, because the session would not get what it asks for. This rule
+ * handles SQL, and {@link Call} the calls of Spark Connect.
+ */
+public final class IgnoredSettings extends Rule<LogicalPlan> {
+  private static final Logger LOG = LoggerFactory.getLogger(IgnoredSettings.class);
+  private static final Map<String, String> DEFAULTS =
+      Map.of(
+          TableSettings.COMMIT_PROTOCOL, SQLConf.FILE_COMMIT_PROTOCOL_CLASS().defaultValueString(),
+          TableSettings.STREAM_COMMIT_PROTOCOL,
+              SQLConf.STREAMING_FILE_COMMIT_PROTOCOL_CLASS().defaultValueString());
+  private static final String NOTE =
+      "ignored: all sessions use the server's commit protocol, so that no write loses rows";
+
+  static boolean isSparksDefault(String key, String value) {
+    return value.strip().equals(DEFAULTS.get(key));
+  }
+
+  /**
+   * Gives a session the server's protocol back. The program of a batch can change it with {@code
+   * conf.set}.
+   */
+  static void undo(SparkSession session) {
+    SQLConf conf = session.sessionState().conf();
+    String key = TableSettings.COMMIT_PROTOCOL;
+    if (TableSettings.commitsWrites() && isSparksDefault(key, conf.fileCommitProtocolClass())) {
+      LOG.warn("{} is {}", key, NOTE);
+      conf.setConfString(key, TableSettings.commitProtocol());
+    }
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (!(plan instanceof SetCommand set) || set.kv().isEmpty()) {
+      return plan;
+    }
+    Tuple2<String, scala.Option<String>> setting = set.kv().get();
+    if (!setting._2().exists(value -> isSparksDefault(setting._1(), value))) {
+      return plan;
+    }
+    return LocalRelation.fromExternalRows(
+        set.output(),
+        CollectionConverters.asScala(List.of(RowFactory.create(setting._1(), NOTE))).toList());
+  }
+
+  /** A call of Spark Connect. Its response has a warning for each setting that was ignored. */
+  public static final class Call<Q, A> extends SimpleForwardingServerCall<Q, A> {
+    private final List<String> warnings = new ArrayList<>();
+
+    public Call(ServerCall<Q, A> call) {
+      super(call);
+    }
+
+    @SuppressWarnings("unchecked")
+    public Q withoutIgnoredSettings(Q message) {
+      if (!(message instanceof ConfigRequest request) || !request.getOperation().hasSet()) {
+        return message;
+      }
+      ConfigRequest.Builder changed = request.toBuilder();
+      ConfigRequest.Set.Builder kept = changed.getOperationBuilder().getSetBuilder().clearPairs();
+      for (KeyValue pair : request.getOperation().getSet().getPairsList()) {
+        if (isSparksDefault(pair.getKey(), pair.getValue())) {
+          warnings.add(pair.getKey() + " is " + NOTE);
+        } else {
+          kept.addPairs(pair);
+        }
+      }
+      return (Q) changed.build();
+    }
+
+    @Override
+    @SuppressWarnings("unchecked")
+    public void sendMessage(A message) {
+      super.sendMessage(
+          message instanceof ConfigResponse response
+              ? (A) response.toBuilder().addAllWarnings(warnings).build()
+              : message);
+    }
+  }
+}

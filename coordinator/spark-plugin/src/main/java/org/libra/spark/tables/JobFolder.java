@@ -1,0 +1,190 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+
+/**
+ * The folder {@code _temporary/N} of a table, where one job keeps its files until it commits them.
+ * Other jobs have folders beside it, and may remove {@code _temporary} when it is empty.
+ */
+public final class JobFolder {
+  /** The folder in a table that has the folders of all jobs. */
+  public static final String ALL = "_temporary";
+
+  /** Hadoop creates this file at the end of a commit. */
+  static final String SUCCESS = "_SUCCESS";
+
+  /** A job that replaces partitions writes into a folder whose name is this and the job's id. */
+  private static final String STAGING = ".spark-staging-";
+
+  /**
+   * The names of what unfinished writes keep beside the files of a table. A name with {@code =} is
+   * a partition.
+   */
+  private static final Pattern UNFINISHED =
+      Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
+
+  /** Spark puts the id of the job into the name of each file. */
+  private static final Pattern JOB_ID =
+      Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
+
+  /** Folders of drivers that have crashed are removed after this time. */
+  private static final long ABANDONED_AFTER_MS = TimeUnit.DAYS.toMillis(7);
+
+  private final FileSystem fs;
+  private final Path path;
+
+  /**
+   * Shows that nobody has deleted the folder. It lies where the committer does not look for
+   * results.
+   */
+  private final Path mark;
+
+  public JobFolder(Path path, Configuration conf) throws IOException {
+    this.fs = path.getFileSystem(conf);
+    this.path = path;
+    this.mark = new Path(path, "_temporary/job");
+  }
+
+  /** The N of a job's folder. The id is a random UUID. */
+  public static int number(String jobId) {
+    return jobId.hashCode() & Integer.MAX_VALUE;
+  }
+
+  public void create() throws IOException {
+    Folders.createEmptyFile(fs, mark);
+  }
+
+  /**
+   * Fails if somebody has deleted files of this job.
+   *
+   * <p>Tasks that wrote afterwards have made the folder anew. Without this check their rows would
+   * be all that is committed.
+   */
+  public void check() throws IOException {
+    if (!fs.exists(mark)) {
+      throw new IOException(
+          "nothing was written: another statement has dropped, truncated or replaced "
+              + path.getParent().getParent()
+              + " meanwhile");
+    }
+  }
+
+  /**
+   * Creates the partitions' folders that this job has files for. If two jobs created the same one
+   * by moving theirs, the second would end up inside the first.
+   */
+  public void createPartitions() throws IOException {
+    Path table = path.getParent().getParent();
+    for (FileStatus task : fs.listStatus(path)) {
+      boolean isCommitted = task.isDirectory() && !task.getPath().getName().startsWith("_");
+      if (isCommitted && !copyFolders(task.getPath(), table)) {
+        return;
+      }
+    }
+  }
+
+  /** Says whether the table may have partitions: files at the top mean that it has none. */
+  private boolean copyFolders(Path from, Path to) throws IOException {
+    for (FileStatus entry : fs.listStatus(from)) {
+      if (!entry.isDirectory()) {
+        return false;
+      }
+      Path folder = new Path(to, entry.getPath().getName());
+      fs.mkdirs(folder);
+      copyFolders(entry.getPath(), folder);
+    }
+    return true;
+  }
+
+  /** Removes the folder, and {@code _temporary} if no other job has one there. */
+  public void remove() throws IOException {
+    Path all = path.getParent();
+    long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
+    for (FileStatus other : Folders.list(fs, all)) {
+      // Some object stores give 0 as the time of each folder.
+      if (other.getModificationTime() > 0 && other.getModificationTime() < oldest) {
+        fs.delete(other.getPath(), true);
+      }
+    }
+    fs.delete(path, true);
+    Folders.removeIfEmpty(fs, all);
+  }
+
+  /**
+   * Deletes the files of a table or partition, but not what jobs are writing.
+   *
+   * @param table the folder of the table. A partition may have a location around it
+   */
+  public static void clear(FileSystem fs, Path folder, Path table) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      if (Folders.contains(entry.getPath(), table)) {
+        clear(fs, entry.getPath(), table);
+      } else if (!isUnfinished(entry)) {
+        fs.delete(entry.getPath(), true);
+      }
+    }
+  }
+
+  /** Whether a job has committed files or partitions into the folder. */
+  public static boolean hasCommittedFiles(FileSystem fs, Path folder) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (!Folders.isHidden(name) && (entry.isFile() || name.contains("="))) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Whether the folder exists only because of jobs that have not ended, such as those of a killed
+   * server.
+   */
+  static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path folder) throws IOException {
+    Set<String> jobs = new HashSet<>();
+    for (FileStatus job : Folders.list(fs, new Path(folder, ALL))) {
+      jobs.add(job.getPath().getName());
+    }
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (name.startsWith(STAGING)) {
+        jobs.add(String.valueOf(number(name.substring(STAGING.length()))));
+      }
+    }
+    // Number 0 belongs to a Spark without the plug-in. Nothing is known about its job.
+    return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
+  }
+
+  /** A job that was killed during its commit has already moved some of its files. */
+  private static boolean hasOnlyFilesOf(Set<String> jobs, FileSystem fs, Path folder)
+      throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      String name = entry.getPath().getName();
+      if (isUnfinished(entry) || name.equals(SUCCESS)) {
+        continue;
+      }
+      Matcher job = JOB_ID.matcher(name);
+      boolean isOfJobs =
+          entry.isDirectory()
+              ? hasOnlyFilesOf(jobs, fs, entry.getPath())
+              : job.find() && jobs.contains(String.valueOf(number(job.group())));
+      if (!isOfJobs) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private static boolean isUnfinished(FileStatus entry) {
+    return UNFINISHED.matcher(entry.getPath().getName()).matches();
+  }
+}

@@ -1,0 +1,96 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.libra.spark.common.PlanRewrite;
+import scala.collection.immutable.Map;
+
+/**
+ * Tells {@code JobFolderCommitProtocol} the mode of each write.
+ *
+ * <p>Spark applies the mode before the job begins, by whether the folder exists then. So two writes
+ * into a new folder would both add their files, whatever their mode. The commit applies the mode
+ * again, under its lock.
+ */
+public final class SaveModeAtCommit extends Rule<LogicalPlan> {
+  /**
+   * An option of the write. Spark copies all options into the settings of the job, sometimes in
+   * lower case.
+   */
+  private static final String OPTION = "libra.save-mode";
+
+  private final SparkSession session;
+
+  public SaveModeAtCommit(SparkSession session) {
+    this.session = session;
+  }
+
+  /**
+   * What a job does if its folder has files at the commit. {@code Append} also for a job that
+   * replaces only partitions.
+   */
+  public static SaveMode of(Configuration job) {
+    return job.getEnum(OPTION, SaveMode.Append);
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (TableLockRule.commands(plan).isEmpty()) {
+      return plan;
+    }
+    IgnoredSettings.undo(session);
+    return plan.transformDown(
+        new PlanRewrite<>(
+            node -> node instanceof InsertIntoHadoopFsRelationCommand it ? withOption(it) : node));
+  }
+
+  @SuppressWarnings("unchecked")
+  private LogicalPlan withOption(InsertIntoHadoopFsRelationCommand write) {
+    if (!TableSettings.commitsWrites() || TableLockRule.isExplained()) {
+      return write;
+    }
+    boolean isForPartitions =
+        write.dynamicPartitionOverwrite() || write.staticPartitions().nonEmpty();
+    SaveMode atCommit = isForPartitions ? SaveMode.Append : write.mode();
+    return write.copy(
+        write.outputPath(),
+        write.staticPartitions(),
+        write.ifPartitionNotExists(),
+        write.partitionColumns(),
+        write.bucketSpec(),
+        write.fileFormat(),
+        (Map<String, String>) write.options().updated(OPTION, atCommit.name()),
+        write.query(),
+        isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
+        write.catalogTable(),
+        write.fileIndex(),
+        write.outputColumnNames());
+  }
+
+  /**
+   * Whether Spark would refuse or skip the write, only because of the empty folder that a killed
+   * server has left.
+   */
+  private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
+    if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {
+      return false;
+    }
+    try {
+      Path folder = write.outputPath();
+      FileSystem fs =
+          folder.getFileSystem(session.sessionState().newHadoopConfWithOptions(write.options()));
+      return !JobFolder.hasCommittedFiles(fs, folder)
+          && JobFolder.hasOnlyUnfinishedJobs(fs, folder);
+    } catch (IOException error) {
+      // Spark looks at the folder too, and reports the error.
+      return false;
+    }
+  }
+}

@@ -1,0 +1,253 @@
+package org.libra.spark.tables;
+
+import java.net.URI;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Union;
+import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.errors.QueryCompilationErrors;
+import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.datasources.RefreshResource;
+import org.apache.spark.sql.execution.datasources.V1WriteCommand;
+import org.libra.spark.common.Driver;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import scala.Option;
+import scala.Product;
+import scala.collection.immutable.Map$;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds the locks that a statement needs and the tables that it changes, and wraps it in a {@link
+ * LockedCommand}. So statements that replace, create or drop the same table run one after the
+ * other.
+ *
+ * <p>Plain INSERTs need no lock: {@code JobFolderCommitProtocol} keeps them apart. Those into
+ * partitions only wait for statements that replace the whole table, because Spark then drops
+ * partitions from its catalog.
+ *
+ * <p>Commands are known by the names of their classes, because some classes are not on every class
+ * path.
+ */
+public final class TableLockRule extends Rule<LogicalPlan> {
+  /** Commands that create a table, unless their mode lets them add rows to one that exists. */
+  private static final Set<String> CREATE =
+      Set.of(
+          "CreateDataSourceTableAsSelectCommand",
+          "CreateDataSourceTableCommand",
+          "CreateHiveTableAsSelectCommand",
+          "CreateTableCommand",
+          "SaveAsV1TableCommand");
+
+  /** Other commands that need a table for themselves. */
+  private static final Set<String> EXCLUSIVE =
+      Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
+
+  /** Commands that change a table, and can run beside INSERTs and each other. */
+  private static final Set<String> SHARED =
+      Set.of(
+          "AlterTableAddColumnsCommand",
+          "AlterTableAddPartitionCommand",
+          "AlterTableChangeColumnCommand",
+          "AlterTableChangeColumnCommentsCommand",
+          "AlterTableDropPartitionCommand",
+          "AlterTableRenamePartitionCommand",
+          "AlterTableSerDePropertiesCommand",
+          "AlterTableSetLocationCommand",
+          "AlterTableSetPropertiesCommand",
+          "AlterTableUnsetPropertiesCommand",
+          "LoadDataCommand",
+          "RepairTableCommand");
+
+  // Hive's writers commit into a staging folder. Afterwards they move the files into place by
+  // themselves.
+  private static final String HIVE_INSERT = "InsertIntoHiveTable";
+  private static final String HIVE_INSERT_DIRECTORY = "InsertIntoHiveDirCommand";
+
+  private final SparkSession session;
+
+  public TableLockRule(SparkSession session) {
+    this.session = session;
+  }
+
+  /**
+   * The commands that a plan runs. A statement with several INSERTs has several, and a query has
+   * none.
+   */
+  static List<LogicalPlan> commands(LogicalPlan plan) {
+    LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
+    List<LogicalPlan> parts =
+        statement instanceof Union
+            ? CollectionConverters.asJava(statement.children())
+            : List.of(statement);
+    return parts.stream().allMatch(Command.class::isInstance) ? parts : List.of();
+  }
+
+  /** EXPLAIN plans a statement without running it, and has to show it as it is. */
+  static boolean isExplained() {
+    return Driver.isInside(ExplainCommand.class, "run");
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    List<LogicalPlan> commands = commands(plan);
+    if (commands.isEmpty() || LockedCommand.current() != null) {
+      return plan;
+    }
+    LockedCommand locked = new LockedCommand(session, plan);
+    commands.forEach(command -> add(command, locked));
+    if (locked.changesNothing() || isExplained()) {
+      return plan;
+    }
+    return new ExternalCommandExecutor(locked, plan.nodeName(), Map$.MODULE$.empty());
+  }
+
+  private void add(LogicalPlan command, LockedCommand locked) {
+    String name = command.getClass().getSimpleName();
+    if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
+      if (insert.catalogTable().isDefined()) {
+        boolean replaces =
+            insert.mode() == SaveMode.Overwrite && !insert.dynamicPartitionOverwrite();
+        addInsert(insert, insert.catalogTable().get(), replaces, locked);
+      }
+    } else if (name.equals(HIVE_INSERT)) {
+      CatalogTable table = fields(command, CatalogTable.class).get(0);
+      addInsert((V1WriteCommand) command, table, isSet(command, "overwrite"), locked);
+      locked.changes(table.identifier());
+    } else if (name.equals(HIVE_INSERT_DIRECTORY)) {
+      Path folder =
+          new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
+      locked.needs(folder.toString(), true);
+      locked.changes(folder);
+    } else if (command instanceof RefreshResource refresh) {
+      locked.changes(new Path(refresh.path()));
+    } else if (CREATE.contains(name)) {
+      addCreation(command, fields(command, CatalogTable.class).get(0), locked);
+    } else if (EXCLUSIVE.contains(name) || SHARED.contains(name)) {
+      addTables(command, EXCLUSIVE.contains(name), locked);
+    }
+  }
+
+  /** Partitions can be replaced at the same time if neither is in the other. */
+  private void addInsert(
+      V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
+    if (!replaces && table.partitionColumnNames().isEmpty()) {
+      return;
+    }
+    String name = name(table.identifier());
+    for (String column : CollectionConverters.asJava(table.partitionColumnNames())) {
+      Option<String> value = insert.staticPartitions().get(column);
+      if (!replaces || value.isEmpty()) {
+        break;
+      }
+      locked.needs(name, false);
+      name += "/" + column + "=" + value.get();
+    }
+    locked.needs(name, replaces);
+    locked.reliesOn(table.identifier());
+  }
+
+  private void addCreation(LogicalPlan command, CatalogTable table, LockedCommand locked) {
+    List<SaveMode> mode = fields(command, SaveMode.class);
+    if (mode.contains(SaveMode.Append) && catalog().tableExists(table.identifier())) {
+      return;
+    }
+    if (mode.contains(SaveMode.Overwrite)) {
+      fields(command, LogicalPlan.class).forEach(query -> refuseIfRead(table.identifier(), query));
+    }
+    addTable(table.identifier(), true, locked);
+    Option<URI> location = table.storage().locationUri();
+    // Spark demands an empty folder for a managed table, and for any table that must be new and
+    // gets rows.
+    if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
+      locked.creates(table.identifier(), location);
+    }
+  }
+
+  /**
+   * Fails if a query reads files that {@code saveAsTable} would delete before it runs the query.
+   * Spark's own check misses subqueries and paths, and works for some formats only while the
+   * session keeps the table.
+   */
+  private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
+    CatalogTable table = LockedCommand.table(name, session);
+    if (table == null
+        || table.tableType() != CatalogTableType.MANAGED()
+        || table.storage().locationUri().isEmpty()) {
+      return;
+    }
+    Path folder = new Path(table.location());
+    for (LogicalPlan node : PlanRewrite.nodes(query)) {
+      FileIndex list = FreshFileLists.listOf(node);
+      if (list != null && list.rootPaths().exists(root -> Folders.contains(folder, root))) {
+        throw Errors.unchecked(
+            (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
+      }
+    }
+  }
+
+  private void addTables(LogicalPlan command, boolean isExclusive, LockedCommand locked) {
+    fields(command, CatalogTable.class)
+        .forEach(table -> addTable(table.identifier(), isExclusive, locked));
+    fields(command, TableIdentifier.class).forEach(table -> addTable(table, isExclusive, locked));
+    for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
+      List<String> parts = new ArrayList<>(List.of(resolved.catalog().name()));
+      parts.addAll(Arrays.asList(resolved.identifier().namespace()));
+      parts.add(resolved.identifier().name());
+      locked.needs(name(parts), isExclusive);
+      if (parts.size() == 3 && parts.get(0).equals("spark_catalog")) {
+        locked.changes(new TableIdentifier(parts.get(2), Option.apply(parts.get(1))));
+      }
+    }
+  }
+
+  private void addTable(TableIdentifier table, boolean isExclusive, LockedCommand locked) {
+    locked.needs(name(table), isExclusive);
+    locked.changes(table);
+  }
+
+  /** The fields of a command that have this type. */
+  private static <T> List<T> fields(LogicalPlan command, Class<T> type) {
+    List<Object> all = CollectionConverters.asJava(((Product) command).productIterator().toList());
+    return all.stream().filter(type::isInstance).map(type::cast).toList();
+  }
+
+  private static boolean isSet(LogicalPlan command, String flag) {
+    Product fields = (Product) command;
+    return (Boolean) fields.productElement(fields.productElementNames().indexOf(flag));
+  }
+
+  private SessionCatalog catalog() {
+    return session.sessionState().catalog();
+  }
+
+  private String name(TableIdentifier table) {
+    return name(
+        List.of(
+            table.catalog().getOrElse(() -> "spark_catalog"),
+            table.database().getOrElse(() -> catalog().getCurrentDatabase()),
+            table.table()));
+  }
+
+  private static String name(List<String> parts) {
+    return String.join(".", parts).toLowerCase(Locale.ROOT);
+  }
+}

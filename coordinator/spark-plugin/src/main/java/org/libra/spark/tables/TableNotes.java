@@ -1,0 +1,136 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.SortedSet;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+
+/**
+ * The version of a table's files, for all Spark servers that share the table.
+ *
+ * <p>It is the names of some empty files in {@code _libra/TABLE}, beside the table's own folder.
+ * Each write changes them. So a server sees with one look whether its list of the table's files is
+ * still right, and whoever dies, no other process has to tell it.
+ *
+ * <p>Only a {@link LockedCommand} creates the folder. Without the folder nobody keeps a list, and
+ * writers have nothing to note. The names of the files begin with {@code _}, so that Spark ignores
+ * them when a glob matches the folder. The plug-in of 48bcabc writes them without.
+ */
+final class TableNotes {
+  private static final String ALL = "_libra";
+  private static final String VERSION = "version-";
+
+  /** A writer is moving files at this moment. Lists that are made now may lack some. */
+  private static final String CHANGING = "changing-";
+
+  /**
+   * A writer that was killed while it moved files leaves its note. After this time the note counts
+   * as a version.
+   */
+  private static final long ABANDONED_AFTER_MS = TimeUnit.HOURS.toMillis(1);
+
+  private final FileSystem fs;
+  private final Path folder;
+
+  private TableNotes(Path table, Configuration conf) throws IOException {
+    fs = table.getFileSystem(conf);
+    folder = new Path(new Path(table.getParent(), ALL), table.getName());
+  }
+
+  /**
+   * Notes that exist about this folder and those around it: a folder can be a partition of a table.
+   */
+  static List<TableNotes> around(Path folder, Configuration conf) throws IOException {
+    List<TableNotes> all = new ArrayList<>();
+    for (Path path = folder; path.getParent() != null; path = path.getParent()) {
+      TableNotes notes = new TableNotes(path, conf);
+      if (notes.fs.exists(notes.folder)) {
+        all.add(notes);
+      }
+    }
+    return all;
+  }
+
+  /**
+   * The version of the table in this folder. Empty if it has none, or while files are being moved.
+   * Writes nothing.
+   */
+  static String version(Path table, Configuration conf) throws IOException {
+    if (table.getParent() == null) {
+      return "";
+    }
+    SortedSet<String> names = new TreeSet<>();
+    for (FileStatus file : new TableNotes(table, conf).files()) {
+      if (isChanging(file)) {
+        return "";
+      }
+      names.add(file.getPath().getName());
+    }
+    return String.join(",", names);
+  }
+
+  static void createIfMissing(Path table, Configuration conf) throws IOException {
+    TableNotes notes = new TableNotes(table, conf);
+    if (notes.files().length == 0) {
+      notes.create(VERSION);
+    }
+  }
+
+  /** Removes the notes about a table that is gone. */
+  static void remove(Path table, Configuration conf) throws IOException {
+    if (table.getParent() == null) {
+      return;
+    }
+    TableNotes notes = new TableNotes(table, conf);
+    if (notes.fs.exists(notes.folder)) {
+      notes.deleteVersions(notes.files());
+      Folders.removeIfEmpty(notes.fs, notes.folder);
+      Folders.removeIfEmpty(notes.fs, notes.folder.getParent());
+    }
+  }
+
+  /**
+   * Notes that files are about to change. Returns the note, which is to be deleted when they have.
+   */
+  Path noteChange() throws IOException {
+    return create(CHANGING);
+  }
+
+  /** Notes that files have changed. */
+  void newVersion() throws IOException {
+    // Only older ones are deleted: those that come now belong to other writers.
+    FileStatus[] older = files();
+    create(VERSION);
+    deleteVersions(older);
+  }
+
+  private void deleteVersions(FileStatus[] files) throws IOException {
+    for (FileStatus file : files) {
+      if (!isChanging(file)) {
+        fs.delete(file.getPath(), false);
+      }
+    }
+  }
+
+  private static boolean isChanging(FileStatus file) {
+    return file.getPath().getName().contains(CHANGING)
+        && file.getModificationTime() >= System.currentTimeMillis() - ABANDONED_AFTER_MS;
+  }
+
+  private FileStatus[] files() throws IOException {
+    return Folders.list(fs, folder);
+  }
+
+  private Path create(String kind) throws IOException {
+    Path file = new Path(folder, "_" + kind + UUID.randomUUID());
+    Folders.createEmptyFile(fs, file);
+    return file;
+  }
+}

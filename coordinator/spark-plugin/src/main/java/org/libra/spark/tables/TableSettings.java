@@ -1,0 +1,104 @@
+package org.libra.spark.tables;
+
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.sql.internal.SQLConf;
+import scala.Tuple2;
+
+/**
+ * The settings with which programs share tables. A value in the server's own configuration stays,
+ * unless it only names Spark's default commit protocol.
+ */
+public final class TableSettings {
+  /**
+   * How many tables each session keeps lists of files for. With 0 a statement sees what others have
+   * written.
+   */
+  private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
+
+  /**
+   * True if all programs that write the tables of this catalog use this plug-in. Spark then keeps
+   * lists of files for as long as nobody writes. Otherwise it lists the files for each statement.
+   */
+  private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
+
+  /** Who moves the files of an INSERT into their table. */
+  static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
+
+  static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
+
+  private static volatile String commitProtocol;
+  private static volatile boolean commitsWrites;
+  private static volatile boolean keepsFileLists;
+  private static volatile boolean sharesCatalog;
+
+  private TableSettings() {}
+
+  /**
+   * Lets Spark refuse a session that sets the commit protocol. The other setting is static in Spark
+   * itself.
+   */
+  public static void registerKeys() {
+    SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL);
+    SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL);
+    SQLConf.registerStaticConfigKey(ALL_WRITERS);
+  }
+
+  /** Whether the plug-in's protocol commits the writes of this server. */
+  static boolean commitsWrites() {
+    return commitsWrites;
+  }
+
+  /** Whether lists of files are kept until somebody writes the table. */
+  static boolean keepsFileLists() {
+    return keepsFileLists;
+  }
+
+  /** Whether other Spark servers can have the same tables. */
+  static boolean sharesCatalog() {
+    return sharesCatalog;
+  }
+
+  /** The class name of the plug-in's commit protocol for writes. */
+  static String commitProtocol() {
+    return commitProtocol;
+  }
+
+  /**
+   * Sets the commit protocols for writes and for streaming queries, and how long Spark keeps lists
+   * of files.
+   */
+  public static void configure(SparkContext context, Class<?> forWrites, Class<?> forStreams) {
+    SparkConf conf = context.conf();
+    commitProtocol = forWrites.getName();
+    replaceDefault(conf, COMMIT_PROTOCOL, commitProtocol);
+    replaceDefault(conf, STREAM_COMMIT_PROTOCOL, forStreams.getName());
+    commitsWrites = conf.get(COMMIT_PROTOCOL).equals(commitProtocol);
+    keepsFileLists = conf.getBoolean(ALL_WRITERS, false) && commitsWrites;
+    if (!keepsFileLists) {
+      conf.setIfMissing(KEPT_FILE_LISTS, "0");
+    }
+    refreshIcebergTables(conf);
+    sharesCatalog =
+        conf.get("spark.sql.catalogImplementation", "").equals("hive")
+            && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
+  }
+
+  private static void replaceDefault(SparkConf conf, String key, String protocol) {
+    if (!conf.contains(key) || IgnoredSettings.isSparksDefault(key, conf.get(key))) {
+      conf.set(key, protocol);
+    }
+  }
+
+  /**
+   * By default each session keeps the tables of an Iceberg catalog for 30 s, and misses what others
+   * write meanwhile.
+   */
+  private static void refreshIcebergTables(SparkConf conf) {
+    for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
+      if (setting._2().startsWith("org.apache.iceberg.spark.")) {
+        conf.setIfMissing("spark.sql.catalog." + setting._1() + ".cache-enabled", "false");
+      }
+    }
+  }
+}

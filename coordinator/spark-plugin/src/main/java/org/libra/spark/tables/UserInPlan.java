@@ -1,0 +1,54 @@
+package org.libra.spark.tables;
+
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.optimizer.ReplaceCurrentLike;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.catalyst.trees.TreePattern$;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.AlterViewAsCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.libra.spark.common.PlanRewrite;
+
+/**
+ * Keeps users apart in Spark's cache.
+ *
+ * <p>Spark finds cached rows by comparing plans, and replaces {@code current_user()} only
+ * afterwards. So the rows that a view has for one user would be given to all others. This rule
+ * replaces {@code current_user()}, {@code current_schema()} and the like before Spark looks into
+ * its cache. Each user then has cached rows of their own. Views without such a function are still
+ * cached once for all.
+ */
+public final class UserInPlan extends Rule<LogicalPlan> {
+  private final SparkSession session;
+
+  public UserInPlan(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    // A view must go on asking who reads it.
+    boolean definesView = plan instanceof CreateViewCommand || plan instanceof AlterViewAsCommand;
+    if (definesView || !plan.containsPattern(TreePattern$.MODULE$.CURRENT_LIKE())) {
+      return plan;
+    }
+    return replace(plan, new ReplaceCurrentLike(session.sessionState().catalogManager()));
+  }
+
+  /** Spark's rule leaves out the plans of subqueries. */
+  private static LogicalPlan replace(LogicalPlan plan, ReplaceCurrentLike rule) {
+    return rule.apply(plan)
+        .transformAllExpressions(
+            new PlanRewrite<Expression>(
+                it ->
+                    it instanceof SubqueryExpression
+                        ? inSubquery((SubqueryExpression) it, rule)
+                        : it));
+  }
+
+  private static Expression inSubquery(SubqueryExpression subquery, ReplaceCurrentLike rule) {
+    return (Expression) subquery.withNewPlan(replace(subquery.plan(), rule));
+  }
+}

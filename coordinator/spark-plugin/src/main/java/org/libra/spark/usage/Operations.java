@@ -1,0 +1,388 @@
+package org.libra.spark.usage;
+
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Properties;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.AccumulableInfo;
+import org.apache.spark.scheduler.Schedulable;
+import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerExecutorMetricsUpdate;
+import org.apache.spark.scheduler.SparkListenerStageSubmitted;
+import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.apache.spark.scheduler.SparkListenerTaskStart;
+import org.apache.spark.scheduler.TaskSetManager;
+import org.libra.spark.common.Driver;
+import org.libra.spark.common.RecentEntries;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import scala.Tuple4;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * What the operations of this server consume, and what they wait for. Libra asks for it: see {@code
+ * CallsFromLibra}.
+ *
+ * <p>The lock of this class guards all operations.
+ */
+public final class Operations extends SparkListener {
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final int MAX_OPERATIONS = 100_000;
+
+  /** Maximum number of missing rights that are noted of each operation. */
+  private static final int MAX_MISSING = 100;
+
+  private static final Duration KEPT_FOR = Duration.ofMinutes(10);
+
+  /** Name of the queue in which Spark's events wait for this listener. */
+  static final String QUEUE = "libra";
+
+  private static final Map<String, Operation> ALL = new HashMap<>();
+
+  /**
+   * Missing rights for {@link #takeMissing}. Libra asks for operations only while statements run,
+   * so it can miss short ones.
+   */
+  private static final Map<RequiredRight, Boolean> MISSING = RecentEntries.upTo(1_000);
+
+  /**
+   * The ends of a list of {@link #ALL} by their last change. Libra asks often, and few of them have
+   * changed since.
+   */
+  private static Operation oldest;
+
+  private static Operation newest;
+
+  /**
+   * Counts all changes. It begins with the time, so that it is higher than in an earlier process.
+   */
+  private static long changes = System.currentTimeMillis() * 1000;
+
+  /** The operation's id of each stage, by stage id. */
+  private final Map<Integer, String> stages = RecentEntries.upTo(MAX_OPERATIONS);
+
+  private final int coresPerTask;
+
+  private Operations(SparkContext context) {
+    coresPerTask = context.conf().getInt("spark.task.cpus", 1);
+  }
+
+  /** Begins to count. To be called once for each SparkContext. */
+  public static void count(SparkContext context) {
+    context.listenerBus().addToQueue(new Operations(context), QUEUE);
+  }
+
+  @Override
+  public void onStageSubmitted(SparkListenerStageSubmitted event) {
+    String operation =
+        event.properties() == null ? null : event.properties().getProperty(Driver.JOB_GROUP);
+    if (operation != null) {
+      stages.put(event.stageInfo().stageId(), operation);
+    }
+  }
+
+  @Override
+  public void onTaskStart(SparkListenerTaskStart event) {
+    String operation = stages.get(event.stageId());
+    if (operation != null) {
+      Task task = new Task(System.nanoTime(), new Usage());
+      change(operation, it -> it.running.put(event.taskInfo().taskId(), task));
+    }
+  }
+
+  @Override
+  public void onTaskEnd(SparkListenerTaskEnd event) {
+    String operation = stages.get(event.stageId());
+    if (operation != null) {
+      Usage usage = Usage.of(event, coresPerTask);
+      change(operation, it -> it.taskEnded(event.taskInfo().taskId(), usage));
+    }
+  }
+
+  /** Tasks that run for long report what they have read so far. */
+  @Override
+  public void onExecutorMetricsUpdate(SparkListenerExecutorMetricsUpdate event) {
+    for (Tuple4<Object, Object, Object, scala.collection.immutable.Seq<AccumulableInfo>> task :
+        CollectionConverters.asJava(event.accumUpdates())) {
+      String operation = stages.get((Integer) task._2());
+      if (operation != null) {
+        Usage usage = Usage.of(CollectionConverters.asJava(task._4()));
+        change(operation, it -> it.taskRuns((Long) task._1(), usage));
+      }
+    }
+  }
+
+  /**
+   * Changes an operation, which need not be known yet. Does nothing without an id, because nobody
+   * could ask for it.
+   */
+  private static synchronized void change(String id, Consumer<Operation> change) {
+    if (id.isEmpty()) {
+      return;
+    }
+    Operation operation = ALL.computeIfAbsent(id, Operation::new);
+    change.accept(operation);
+    operation.becomeNewest();
+    while (ALL.size() > MAX_OPERATIONS
+        || operation.changedAt - oldest.changedAt > KEPT_FOR.toNanos()) {
+      ALL.remove(oldest.id).unlink();
+    }
+  }
+
+  /**
+   * Notes that the operation of this thread waits for a table.
+   *
+   * @param others ids of the operations that it waits for, as they change
+   * @return to be closed when the wait has ended
+   */
+  public static Wait waitFor(String table, Supplier<Collection<String>> others) {
+    Wait wait = new Wait(Driver.operation(), table, others);
+    change(wait.id, it -> it.wait = wait);
+    return wait;
+  }
+
+  /** Notes the tables that the operation of this thread uses. */
+  public static void noteTables(Set<String> reads, Set<String> writes) {
+    change(Driver.operation(), it -> it.noteTables(reads, writes));
+  }
+
+  /** Notes the rights that a request lacks, as far as grants can give them. */
+  public static synchronized void noteMissing(List<RequiredRight> needs) {
+    List<RequiredRight> grantable = needs.stream().filter(RequiredRight::isGrantable).toList();
+    if (grantable.isEmpty() || Grants.present().mode == Grants.Mode.OFF) {
+      return;
+    }
+    grantable.forEach(need -> MISSING.put(need, true));
+    // The request need not belong to an operation.
+    String operation =
+        Driver.operation().isEmpty() ? UUID.randomUUID().toString() : Driver.operation();
+    noteMissing(operation, grantable);
+  }
+
+  /** Adds missing rights to the report about an operation. */
+  static void noteMissing(String operation, List<RequiredRight> needs) {
+    change(operation, it -> it.noteMissing(needs));
+  }
+
+  /** The rights that requests have lacked since the last call, as JSON. */
+  public static synchronized String takeMissing() {
+    ArrayNode rights = JSON.createArrayNode();
+    MISSING.keySet().forEach(need -> need.write(rights.addObject()));
+    MISSING.clear();
+    return rights.toString();
+  }
+
+  /**
+   * The operations that have changed after a call that had {@code next: since} in its answer, as
+   * JSON.
+   *
+   * @param since 0 for all
+   */
+  public static String changedSince(long since, SparkContext context) {
+    Map<String, Integer> tasks = new HashMap<>();
+    countTasks(context.taskScheduler().rootPool(), tasks);
+    return changedSince(since, tasks).toString();
+  }
+
+  /**
+   * @param tasks the number of running tasks of each operation that has some
+   */
+  static synchronized ObjectNode changedSince(long since, Map<String, Integer> tasks) {
+    tasks.keySet().forEach(id -> change(id, it -> {}));
+    // A higher number comes from an earlier process.
+    long first = since > changes ? 0 : since;
+    List<Operation> changed = new ArrayList<>();
+    for (Operation operation = newest;
+        operation != null && operation.change > first;
+        operation = operation.older) {
+      changed.add(operation);
+    }
+    ObjectNode answer = JSON.createObjectNode().put("next", changes);
+    ObjectNode operations = answer.putObject("operations");
+    for (Operation operation : changed) {
+      int before = operation.runningTasks;
+      operation.write(tasks.getOrDefault(operation.id, 0), operations);
+      if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
+        // Its numbers change without events. So it is in the next answer too, for each node that
+        // asks.
+        operation.becomeNewest();
+      }
+    }
+    return answer;
+  }
+
+  /**
+   * The number of tasks that run now, by operation, as JSON. Cancelled tasks count until they have
+   * ended.
+   */
+  public static String runningTasks(SparkContext context) {
+    Map<String, Integer> tasks = new HashMap<>();
+    countTasks(context.taskScheduler().rootPool(), tasks);
+    return JSON.valueToTree(tasks).toString();
+  }
+
+  /**
+   * Counts the tasks that run now. Spark's events do not suffice: some are lost when there are
+   * many.
+   */
+  private static void countTasks(Schedulable pool, Map<String, Integer> tasks) {
+    for (Schedulable entry : pool.schedulableQueue()) {
+      if (entry instanceof TaskSetManager) {
+        Properties properties = ((TaskSetManager) entry).taskSet().properties();
+        String operation = properties == null ? null : properties.getProperty(Driver.JOB_GROUP);
+        if (operation != null && entry.runningTasks() > 0) {
+          tasks.merge(operation, entry.runningTasks(), Integer::sum);
+        }
+      } else {
+        countTasks(entry, tasks);
+      }
+    }
+  }
+
+  /** A running task: when it was first heard of, and what it has consumed since. */
+  private record Task(long startedAt, Usage usage) {}
+
+  private static final class Operation {
+    private final String id;
+    private final Usage ended = new Usage();
+    private final Map<Long, Task> running = new HashMap<>();
+    private int runningTasks;
+    private final Set<String> reads = new TreeSet<>();
+    private final Set<String> writes = new TreeSet<>();
+    private final Set<RequiredRight> missing = new LinkedHashSet<>();
+    private Wait wait;
+
+    /** The number of its last change, and its time by {@link System#nanoTime}. */
+    private long change;
+
+    private long changedAt;
+
+    /** Its neighbours in the list of all operations. */
+    private Operation older;
+
+    private Operation newer;
+
+    Operation(String id) {
+      this.id = id;
+    }
+
+    void becomeNewest() {
+      change = ++changes;
+      changedAt = System.nanoTime();
+      if (newest == this) {
+        return;
+      }
+      unlink();
+      older = newest;
+      if (newest == null) {
+        oldest = this;
+      } else {
+        newest.newer = this;
+      }
+      newest = this;
+    }
+
+    /** Takes it out of the list, if it is in there. It is not the newest one. */
+    void unlink() {
+      if (oldest == this) {
+        oldest = newer;
+      }
+      if (older != null) {
+        older.newer = newer;
+      }
+      if (newer != null) {
+        newer.older = older;
+      }
+      older = null;
+      newer = null;
+    }
+
+    void taskRuns(long task, Usage usage) {
+      running.computeIfPresent(task, (id, known) -> new Task(known.startedAt(), usage));
+    }
+
+    void taskEnded(long task, Usage usage) {
+      running.remove(task);
+      ended.add(usage);
+    }
+
+    void noteTables(Set<String> read, Set<String> written) {
+      reads.addAll(read);
+      writes.addAll(written);
+    }
+
+    void noteMissing(List<RequiredRight> needs) {
+      if (missing.size() < MAX_MISSING) {
+        missing.addAll(needs);
+      }
+    }
+
+    void write(int tasks, ObjectNode operations) {
+      runningTasks = tasks;
+      if (tasks == 0) {
+        // Their ends may have been lost.
+        running.clear();
+      }
+      Usage usage = new Usage();
+      usage.add(ended);
+      long now = System.nanoTime();
+      for (Task task : running.values()) {
+        usage.add(task.usage());
+        usage.coreMs += TimeUnit.NANOSECONDS.toMillis(now - task.startedAt());
+      }
+      ObjectNode operation = operations.putObject(id);
+      operation.put("runningTasks", runningTasks);
+      usage.write(operation);
+      reads.forEach(operation.putArray("reads")::add);
+      writes.forEach(operation.putArray("writes")::add);
+      ArrayNode rights = operation.putArray("missingRights");
+      missing.forEach(need -> need.write(rights.addObject()));
+      if (wait != null) {
+        wait.write(operation);
+      }
+    }
+  }
+
+  /** A wait for a table. */
+  public static final class Wait implements AutoCloseable {
+    private final String id;
+    private final String table;
+    private final Supplier<Collection<String>> others;
+
+    private Wait(String id, String table, Supplier<Collection<String>> others) {
+      this.id = id;
+      this.table = table;
+      this.others = others;
+    }
+
+    private void write(ObjectNode operation) {
+      Collection<String> ids = others.get();
+      // Whoever gets the table at once waits for nobody.
+      if (ids.isEmpty()) {
+        return;
+      }
+      ObjectNode waitsFor = operation.putObject("waitsFor").put("table", table);
+      ArrayNode operations = waitsFor.putArray("operations");
+      ids.stream().filter(other -> !other.isEmpty() && !other.equals(id)).forEach(operations::add);
+    }
+
+    @Override
+    public void close() {
+      change(id, it -> it.wait = it.wait == this ? null : it.wait);
+    }
+  }
+}

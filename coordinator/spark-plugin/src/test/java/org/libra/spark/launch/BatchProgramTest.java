@@ -1,0 +1,95 @@
+package org.libra.spark.launch;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+final class BatchProgramTest {
+  @TempDir private Path folder;
+
+  private BatchProgram start(String script) throws IOException {
+    Files.createDirectories(BatchProgram.workFolder(folder));
+    return BatchProgram.start(folder, List.of("sh", "-c", script), Map.of("GREETING", "hello"));
+  }
+
+  @Test
+  void theExitCodeAndTheOutputAreKept() throws IOException {
+    BatchProgram program = start("echo $GREETING; echo \"[$SPARK_LIBRA_SECRET]\" >&2; pwd; exit 7");
+    assertEquals(7, program.await());
+    List<String> output = Files.readAllLines(BatchProgram.log(folder));
+    // The program does not get what belongs to the driver.
+    assertEquals(
+        List.of("hello", "[]", BatchProgram.workFolder(folder).toRealPath().toString()), output);
+    BatchProgram.clean(folder);
+    assertFalse(Files.exists(folder));
+  }
+
+  /** The child process outlives its parent by a second, as Python can outlive its JVM. */
+  @Test
+  void aProgramHasEndedOnlyWhenItsChildrenHave() throws IOException {
+    Path work = BatchProgram.workFolder(folder);
+    String child =
+        "trap \"sleep 1; touch cleaned; exit\" TERM; touch ready; while :; do sleep 0.1; done";
+    BatchProgram program = start("sh -c '" + child + "' & wait");
+    while (!Files.exists(work.resolve("ready"))) {
+      BatchProgram.Clock.sleep(10);
+    }
+    new Thread(program::end).start();
+    assertEquals(128 + 15, program.await());
+    assertTrue(Files.exists(work.resolve("cleaned")));
+  }
+
+  /**
+   * The child process is like Python after its JVM was killed. The driver that has started it may
+   * be killed too.
+   */
+  @Test
+  void aProcessWithoutAParentEndsWithItsProgram() throws IOException {
+    Path work = BatchProgram.workFolder(folder);
+    String child =
+        "trap \"touch ended; exit\" TERM; touch ready; for _ in $(seq 300); do sleep 0.1; done";
+    start("sh -c '" + child + "' & until test -e ready; do sleep 0.1; done; exit 3");
+    assertEquals(3, BatchProgram.ofKilledDriver(folder).await());
+    assertTrue(Files.exists(work.resolve("ended")));
+  }
+
+  /** On a busy machine, the process id is written late. */
+  @Test
+  void aProgramWithoutAProcessIdIsNotLost() throws IOException {
+    BatchProgram program = start("sleep 3; exit 5");
+    while (!Files.exists(BatchProgram.log(folder))) {
+      BatchProgram.Clock.sleep(10);
+    }
+    Files.delete(folder.resolve("pid"));
+    assertEquals(5, program.await());
+  }
+
+  @Test
+  void noDriverStartsTheProgramAgain() throws IOException {
+    assertNull(BatchProgram.ofKilledDriver(folder));
+    assertEquals(0, start("echo once").await());
+    assertThrows(IOException.class, () -> start("echo twice"));
+    assertEquals(0, BatchProgram.ofKilledDriver(folder).await());
+    assertEquals(List.of("once"), Files.readAllLines(BatchProgram.log(folder)));
+  }
+
+  @Test
+  void onlyTheOwnerCanReadTheSettings() throws IOException {
+    Path conf = BatchProgram.conf(folder, new ObjectMapper().readTree("{\"spark.a\": \"b = c\"}"));
+    assertEquals(
+        "rw-------",
+        java.nio.file.attribute.PosixFilePermissions.toString(Files.getPosixFilePermissions(conf)));
+    assertTrue(Files.readString(conf).contains("spark.a=b \\= c"));
+  }
+}

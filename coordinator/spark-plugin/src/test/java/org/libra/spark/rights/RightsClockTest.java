@@ -1,0 +1,155 @@
+package org.libra.spark.rights;
+
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.nio.file.Path;
+import java.util.Arrays;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.Plan;
+import org.apache.spark.connect.proto.Relation;
+import org.apache.spark.connect.proto.SQL;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import scala.runtime.BoxedUnit;
+
+/** How long the checks of rights take, measured around them while Spark plans queries. */
+class RightsClockTest {
+  private static final int GRANTS = 10_000;
+  private static final int STATEMENTS = 500;
+  private static final int WARM_UP = 20_000;
+
+  /** Twice what we promise: CI runs two of these tests at once. */
+  private static final double LIMIT_MS = 0.4;
+
+  /** On a slow machine the limit is this share of the time that Spark needs to plan the query. */
+  private static final double LIMIT_SHARE = 0.05;
+
+  private static final String QUERY =
+      "SELECT o.price, count(*) FROM orders o JOIN cheap c ON o.id = c.id WHERE o.id > 5 GROUP BY"
+          + " o.price";
+
+  private final ExecutePlanRequest request =
+      ExecutePlanRequest.newBuilder()
+          .setPlan(
+              Plan.newBuilder()
+                  .setRoot(Relation.newBuilder().setSql(SQL.newBuilder().setQuery(QUERY))))
+          .build();
+  private long nanos;
+  private int checks;
+
+  @AfterEach
+  void forget() {
+    Grants.update(new ObjectMapper().createObjectNode());
+    Caller.set(null);
+  }
+
+  @Test
+  void tenThousandGrantsDoNotSlowStatementsDown(@TempDir Path folder) {
+    try (SparkSession session = start(folder)) {
+      session.sql("CREATE TABLE orders (id INT, price INT) USING parquet");
+      session.sql("CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 5");
+      Grants.update(grants());
+      Caller.set(Caller.of("bob", new ObjectMapper().createObjectNode()));
+      warmUp(session);
+      checks = 0;
+      long began = System.nanoTime();
+      double[] millis = plan(session);
+      double planningMs = (System.nanoTime() - began) / 1e6 / STATEMENTS;
+      Arrays.sort(millis);
+      double median = millis[STATEMENTS / 2];
+      System.out.printf(
+          "With %,d grants the checks of rights take %.3f ms per statement.%n", GRANTS, median);
+      System.out.printf("Spark plans such a statement in %.1f ms.%n", planningMs);
+      assertTrue(checks >= 3 * STATEMENTS, checks + " checks");
+      assertTrue(median <= Math.max(LIMIT_MS, planningMs * LIMIT_SHARE), median + " ms");
+    }
+  }
+
+  /** A server that has run for a while has compiled the checks. */
+  private void warmUp(SparkSession session) {
+    LogicalPlan plan = session.sql(QUERY).queryExecution().analyzed();
+    RightsCheck check = new RightsCheck(session);
+    for (int i = 0; i < WARM_UP; i++) {
+      RightsCheck.afterAnalysis(plan, session);
+      check.apply(plan);
+      RightsCheck.refuses(null, request, Caller.current());
+    }
+  }
+
+  /** Plans the query many times. Returns how long the checks took each time, in ms. */
+  private double[] plan(SparkSession session) {
+    double[] millis = new double[STATEMENTS];
+    for (int i = 0; i < STATEMENTS; i++) {
+      nanos = 0;
+      timed(() -> RightsCheck.refuses(null, request, Caller.current()));
+      session.sql(QUERY).queryExecution().executedPlan();
+      millis[i] = nanos / 1e6;
+    }
+    return millis;
+  }
+
+  private static ObjectNode grants() {
+    ObjectNode state = new ObjectMapper().createObjectNode().put("mode", "ON");
+    ArrayNode grants = state.putArray("grants");
+    for (int i = 0; i < GRANTS; i++) {
+      String table = i == 0 ? "orders" : i == 1 ? "cheap" : "table" + i / 10;
+      ObjectNode grant = grants.addObject().put("right", "SELECT").put("kind", "TABLE");
+      grant.putArray("name").add("spark_catalog").add("default").add(table);
+      grant.put("to", i < 2 ? "bob" : "user" + i % 10);
+    }
+    return state;
+  }
+
+  private SparkSession start(Path folder) {
+    return SparkSession.builder()
+        .master("local[1]")
+        .config("spark.ui.enabled", "false")
+        .config("spark.driver.host", "127.0.0.1")
+        .config("spark.sql.warehouse.dir", folder.toString())
+        .withExtensions(this::measure)
+        .getOrCreate();
+  }
+
+  /** Adds the two checks as {@code LibraExtensions} does, each with a clock around it. */
+  private BoxedUnit measure(SparkSessionExtensions extensions) {
+    extensions.injectCheckRule(
+        session ->
+            plan -> {
+              timed(() -> RightsCheck.afterAnalysis(plan, (SparkSession) session));
+              return BoxedUnit.UNIT;
+            });
+    extensions.injectPlanNormalizationRule(session -> new TimedCheck((SparkSession) session));
+    return BoxedUnit.UNIT;
+  }
+
+  private void timed(Runnable check) {
+    long began = System.nanoTime();
+    check.run();
+    nanos += System.nanoTime() - began;
+    checks++;
+  }
+
+  private final class TimedCheck extends Rule<LogicalPlan> {
+    private final RightsCheck check;
+
+    TimedCheck(SparkSession session) {
+      check = new RightsCheck(session);
+    }
+
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
+      timed(() -> check.apply(plan));
+      return plan;
+    }
+  }
+}

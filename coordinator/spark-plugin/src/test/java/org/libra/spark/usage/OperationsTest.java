@@ -1,0 +1,43 @@
+package org.libra.spark.usage;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import org.junit.jupiter.api.Test;
+
+class OperationsTest {
+  /** A node of Libra, which asks for what has changed since its last call. */
+  private static final class Node {
+    private long since = Operations.changedSince(0, Map.of()).path("next").asLong();
+
+    /** The operations in the answer, with their running tasks. */
+    Map<String, Integer> ask(Map<String, Integer> tasks) {
+      JsonNode answer = Operations.changedSince(since, tasks);
+      since = answer.path("next").asLong();
+      Map<String, Integer> found = new TreeMap<>();
+      answer
+          .path("operations")
+          .properties()
+          .forEach(it -> found.put(it.getKey(), it.getValue().path("runningTasks").asInt()));
+      return found;
+    }
+  }
+
+  @Test
+  void eachNodeHearsOfChangesAndOfTheEndOfTasks() {
+    Node first = new Node();
+    Node second = new Node();
+    for (String id : List.of("a", "b", "c", "a")) {
+      Operations.noteMissing(id, List.of());
+    }
+    assertEquals(Map.of("a", 0, "b", 2, "c", 0), first.ask(Map.of("b", 2)));
+    assertEquals(Map.of("a", 0, "b", 2, "c", 0), second.ask(Map.of("b", 2)));
+    // No event says that the tasks have ended.
+    assertEquals(Map.of("b", 0), first.ask(Map.of()));
+    assertEquals(Map.of("b", 0), second.ask(Map.of()));
+    assertEquals(Map.of(), second.ask(Map.of()));
+  }
+}
