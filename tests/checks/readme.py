@@ -1,11 +1,14 @@
-"""Runs the README's commands in order, as a reader would paste them: `readme.py BIN_DIR`.
+"""Runs the commands of the introductory pages in order, as a reader would paste them: `readme.py BIN_DIR [PAGE]...`.
 
-Each `bash` block runs in a shell. Each `python` block is saved under the file name in the README. Other blocks are
+A PAGE is one of `PAGES`, such as `README.md` or `cluster.md`. It runs after the pages that it continues. Without a PAGE
+all pages run.
+
+Each `bash` block runs in a shell. Each `python` block is saved under the file name in the text. Other blocks are
 ignored. A line `cargo dev` starts that program in the background, like a second terminal, and ends the previous one.
 The second `cargo dev` requires tokens: all earlier blocks run again, after the login commands that it prints. Nothing
 is compiled: a fake `cargo`, first in PATH, runs `libra dev` from BIN_DIR.
 
-Before the first `cargo dev` ends, a newcomer tries what it offers: a notebook with views, and `kill -9` of Spark.
+After the first steps, a newcomer tries what `cargo dev` offers: a notebook with views, and `kill -9` of Spark.
 """
 
 import contextlib
@@ -19,6 +22,12 @@ import tempfile
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+FRONT_PAGE = "README.md"
+FIRST_STEPS = "deploy/docs/first-steps.md"
+# In the order in which they run. All continue the front page, and the later ones continue the first steps.
+PAGES = [FRONT_PAGE, FIRST_STEPS] + [
+    f"deploy/docs/{name}.md" for name in ("concepts", "cluster", "operation", "airflow")
+]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
@@ -26,7 +35,7 @@ READY_WITHIN = 300
 COMMAND_WITHIN = 300
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 DOCTOR = """libra() { command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
-# A minimal Airflow for the README's DAG: a task runs immediately and raises its exceptions.
+# A minimal Airflow for the DAG of airflow.md: a task runs immediately and raises its exceptions.
 AIRFLOW = """
 class Instance:
     dag_id, task_id, run_id, try_number = "nightly", "report", "manual__1", 1
@@ -76,12 +85,13 @@ class Dev:
                 ["bash", "-c", f"exec {command}"], cwd=folder, env=environment,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
             )
-        deadline = time.monotonic() + READY_WITHIN
+        began = time.monotonic()
         while "Paste this" not in self.log.read_text(errors="replace"):
-            if self.process.poll() is not None or time.monotonic() > deadline:
+            if self.process.poll() is not None or time.monotonic() > began + READY_WITHIN:
                 self.stop()
                 sys.exit(f"`{command}` is not ready:\n{self.log.read_text(errors='replace')}")
             time.sleep(0.2)
+        print(f"$ {command}\n({time.monotonic() - began:.0f} s)\n", flush=True)
 
     def login(self):
         """The printed commands for the login. Empty without authentication."""
@@ -137,6 +147,9 @@ def prepare(binaries, folder):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("LIBRA_TEST")}
     environment["PATH"] = f"{shim.parent}:{environment['PATH']}"
     environment["PYTHONPATH"] = str(folder / "modules")
+    # These programs run for seconds: optimising their code, or compiling modules that nobody imports, only costs time.
+    environment["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+    environment["PIP_COMPILE"] = "false"
     return environment
 
 
@@ -152,45 +165,69 @@ def run(language, text, folder, environment, login=""):
         text = f"python3 {path.name}\n"
     saved = folder / "environment"
     script = f"set -eo pipefail\n{DOCTOR}\n{login}{text}\nenv -0 >'{saved}'\n"
+    began = time.monotonic()
     done = subprocess.run(
         ["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=COMMAND_WITHIN,
     )
-    print(f"$ {text}{done.stdout}")
+    print(f"$ {text}{done.stdout}({time.monotonic() - began:.0f} s)\n", flush=True)
     # curl exits with 0 even if the server returns an error.
     if done.returncode != 0 or "urn:libra:problem" in done.stdout:
-        sys.exit(f"the README's command failed with exit code {done.returncode}")
+        sys.exit(f"this command failed with exit code {done.returncode}")
     pairs = (entry.split("=", 1) for entry in saved.read_text().split("\0") if "=" in entry)
     environment.update(pairs)
 
 
+def select(names):
+    """The named pages and those that they continue, in the order of `PAGES`. All pages if there is no name."""
+    selected = {FRONT_PAGE}
+    for name in names or PAGES:
+        page = name if name in PAGES else f"deploy/docs/{name}"
+        if page not in PAGES:
+            sys.exit(f"unknown page '{name}'; the pages are {', '.join(PAGES)}")
+        if page != FRONT_PAGE:
+            selected |= {FIRST_STEPS, page}
+    return [page for page in PAGES if page in selected]
+
+
+def blocks_of(page):
+    """The blocks to run, each as language and text. A page without any is an error: its commands have moved."""
+    blocks = BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))
+    return [block for block in blocks if block[0] in ("bash", "python")] or sys.exit(f"{page} has no commands")
+
+
 def main():
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
     binaries = pathlib.Path(sys.argv[1]).resolve()
-    blocks = BLOCK.findall((ROOT / "README.md").read_text(encoding="utf-8"))
+    pages = {page: blocks_of(page) for page in select(sys.argv[2:])}
     dev, done = None, []
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         environment = prepare(binaries, folder)
         try:
-            for language, text in blocks:
-                if language == "bash" and text.startswith("cargo dev"):
-                    # The other line of that block is `tests/run`, which runs this check.
-                    command = text.splitlines()[0].split("#")[0].strip()
-                    if dev:
-                        dev.kill_spark_in_a_notebook(folder, environment)
-                        check_addresses(folder)
-                        dev.stop()
-                        command += WITH_LOGIN
-                    dev = Dev(command, folder, environment)
-                    for language, text in done:
+            for page, blocks in pages.items():
+                print(f"--- {page}", flush=True)
+                for language, text in blocks:
+                    if text.startswith("cargo dev"):
+                        # The other line of that block is `tests/run`, which runs this check.
+                        command = text.splitlines()[0].split("#")[0].strip()
+                        if dev:
+                            dev.stop()
+                            command += WITH_LOGIN
+                        dev = Dev(command, folder, environment)
+                        for earlier in done:
+                            run(*earlier, folder, environment, dev.login())
+                    else:
                         run(language, text, folder, environment, dev.login())
-                elif language in ("bash", "python"):
-                    run(language, text, folder, environment, dev.login())
-                    done.append((language, text))
+                        done.append((language, text))
+                if page == FIRST_STEPS:
+                    dev.kill_spark_in_a_notebook(folder, environment)
+                check_addresses(folder)
         finally:
             if dev:
                 dev.stop()
-    print("every command of the README works")
+    print(f"every command works: {', '.join(pages)}")
 
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ impl Login {
             None => format!("'{}'", self.token.replace('\'', "'\\''")),
         };
         format!(
-            "\n# First log in: this is for libra, PySpark, curl and the examples of the README\n\
+            "\n# First log in: this is for libra, PySpark, curl and the examples of the documentation\n\
              export {TOKEN_VARIABLE}={token}\n\
              export SPARK_CONNECT_AUTHENTICATE_TOKEN=\"${TOKEN_VARIABLE}\"\n\
              curl() {{ command curl -H \"Authorization: Bearer ${TOKEN_VARIABLE}\" \"$@\"; }}\n\
