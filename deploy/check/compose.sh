@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the images that images.sh has built: the command of the guide, then compose.yaml, whose
+# Runs the images that images.sh has built: a single container, then compose.yaml, whose
 # containers are killed with -9 under load. Nothing that was acknowledged may be missing afterwards.
 #
 #   deploy/check/compose.sh
@@ -14,16 +14,16 @@ python_tools
 compose=(podman-compose --podman-path "$PODMAN" -f "$DEPLOY/compose.yaml")
 log="$(mktemp)"
 down() {
-  "$PODMAN" rm --force --volumes libra-of-guide >/dev/null 2>&1 || true
+  "$PODMAN" rm --force --volumes libra-single >/dev/null 2>&1 || true
   "${compose[@]}" down --volumes >"$log" 2>&1 || cat "$log"
   rm -f "$log"
 }
 trap down EXIT
 
-step "docker run, as in the guide"
-"$PODMAN" run --detach --name libra-of-guide -e LIBRA_SESSION_MODE=ISOLATED whereq/libra \
-  >"$log" 2>&1 || { cat "$log"; fail "the guide's command"; }
-"$PYTHON" "$HERE/guide.py" "$PODMAN" libra-of-guide
+step "docker run"
+"$PODMAN" run --detach --name libra-single -e LIBRA_SESSION_MODE=ISOLATED whereq/libra \
+  >"$log" 2>&1 || { cat "$log"; fail "docker run"; }
+"$PYTHON" "$HERE/single_container.py" "$PODMAN" libra-single
 
 step "compose up"
 export LIBRA_BOOTSTRAP_TOKEN=of-this-check LIBRA_TOKEN=of-this-check

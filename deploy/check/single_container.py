@@ -1,4 +1,4 @@
-"""Whether the command of the guide gives what the guide says: `guide.py PODMAN CONTAINER`.
+"""Checks a coordinator that `docker run` has started alone: `single_container.py PODMAN CONTAINER`.
 
 The container was started with LIBRA_SESSION_MODE=ISOLATED and nothing else: no Spark, no file. It
 has to become healthy, run as nobody in particular, make a session for whoever asks, and stop in order.
