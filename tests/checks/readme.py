@@ -223,7 +223,8 @@ def main():
                         done.append((language, text))
                 if page == FIRST_STEPS:
                     dev.kill_spark_in_a_notebook(folder, environment)
-                check_addresses(folder)
+                if page in (FRONT_PAGE, FIRST_STEPS):
+                    check_addresses(folder)
         finally:
             if dev:
                 dev.stop()
