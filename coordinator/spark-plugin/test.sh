@@ -28,5 +28,5 @@ appender.console.type = Console
 appender.console.name = console
 END
 # shellcheck disable=SC2086  # several options
-"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $opened -Dlog4j2.configurationFile="$work/log4j2.properties" -cp "$class_path" org.junit.platform.console.ConsoleLauncher \
+"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $opened -Dlibra.examples="$here/../../proto/plugin" -Dlog4j2.configurationFile="$work/log4j2.properties" -cp "$class_path" org.junit.platform.console.ConsoleLauncher \
   execute --select-package org.libra.spark --details summary --disable-banner

@@ -1,12 +1,10 @@
 package org.libra.spark;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.reflect.Field;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.TreeMap;
 import java.util.UUID;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
@@ -15,6 +13,8 @@ import org.apache.spark.sql.connect.service.ExecuteStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.launch.Coordinators;
+import org.libra.spark.protocol.ApplicationMessages.Report;
+import org.libra.spark.protocol.ApplicationMessages.Response;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.collection.immutable.Seq;
@@ -71,8 +71,8 @@ public final class Application {
   public static void main(String[] args) throws Exception {
     long patienceMs = Long.parseLong(args[2]) * 1000;
     Application application = new Application(args[0], List.of(args[1].split(",")), patienceMs);
-    JsonNode admission = application.untilAnswered(application.word("starting"));
-    if (admission == null || !admission.path("wanted").asBoolean()) {
+    if (!application.isWanted(
+        Report.starting(application.driver, System.getenv(Coordinators.SECRET)))) {
       LOG.info("Libra does not want this driver: another one runs, or the session has ended");
       System.exit(0);
     }
@@ -98,8 +98,8 @@ public final class Application {
    */
   private void showLife() {
     while (!hasStarted) {
-      if (!isWanted(word("running"))) {
-        ask(word("ended"));
+      if (!isWanted(Report.running(driver, 0, false))) {
+        ask(Report.ended(driver));
         Runtime.getRuntime().halt(0);
       }
     }
@@ -128,22 +128,23 @@ public final class Application {
       SparkSession session = SparkSession.builder().getOrCreate();
       SparkContext context = session.sparkContext();
       SparkConnectService.start(context);
-      Map<String, Object> word = word("ready");
-      word.put("host", context.conf().get("spark.driver.host"));
-      word.put("port", SparkConnectService$.MODULE$.localPort());
-      word.put("token", token);
-      word.put("sparkApplicationId", context.applicationId());
-      word.put("uiUrl", context.uiWebUrl().getOrElse(() -> ""));
-      word.put("executors", executors(context));
-      if (!isWanted(word)) {
+      Report ready =
+          Report.ready(
+              driver,
+              System.getenv(Coordinators.SECRET),
+              context.conf().get("spark.driver.host"),
+              SparkConnectService$.MODULE$.localPort(),
+              token,
+              context.applicationId(),
+              context.uiWebUrl().getOrElse(() -> ""),
+              executors(context));
+      if (!isWanted(ready)) {
         stop(session);
       }
       return session;
     } catch (Throwable error) {
       LOG.error("Spark did not start", error);
-      Map<String, Object> word = word("failed");
-      word.put("reason", reason(error));
-      isWanted(word);
+      isWanted(Report.failed(driver, reason(error)));
       System.exit(1);
       throw error;
     }
@@ -170,14 +171,11 @@ public final class Application {
     return cause.getMessage() == null ? cause.toString() : cause.getMessage();
   }
 
-  private Map<String, Object> running(SparkContext context) {
-    Map<String, Object> word = word("running");
+  private Report running(SparkContext context) {
     int executors = executors(context);
     boolean isDynamic = context.conf().getBoolean("spark.dynamicAllocation.enabled", false);
     boolean isNew = System.currentTimeMillis() - context.startTime() < EXECUTORS_WITHIN_MS;
-    word.put("executors", executors);
-    word.put("lacksExecutors", executors == 0 && !isDynamic && !isNew);
-    return word;
+    return Report.running(driver, executors, executors == 0 && !isDynamic && !isNew);
   }
 
   /**
@@ -200,32 +198,22 @@ public final class Application {
     limit.start();
     LOG.info("the session has ended, or Libra is gone: this application ends");
     session.stop();
-    ask(word("ended"));
+    ask(Report.ended(driver));
     System.exit(0);
   }
 
-  private Map<String, Object> word(String phase) {
-    Map<String, Object> word = new TreeMap<>();
-    word.put("driver", driver);
-    word.put("phase", phase);
-    if (phase.equals("starting") || phase.equals("ready")) {
-      word.put("secret", System.getenv(Coordinators.SECRET));
-    }
-    return word;
-  }
-
-  private boolean isWanted(Map<String, Object> word) {
-    JsonNode answer = untilAnswered(word);
-    return answer != null && answer.path("wanted").asBoolean();
+  private boolean isWanted(Report report) {
+    Response answer = untilAnswered(report);
+    return answer != null && answer.wanted();
   }
 
   /**
    * Sends this to the coordinators until one of them answers. Gives up, with null, when none has
    * answered for long and nothing runs here.
    */
-  private JsonNode untilAnswered(Map<String, Object> word) {
+  private Response untilAnswered(Report report) {
     while (true) {
-      JsonNode answer = ask(word);
+      Response answer = ask(report);
       if (answer != null) {
         lastAnswerMs = now();
         return answer;
@@ -254,8 +242,8 @@ public final class Application {
   }
 
   /** The answer of the first coordinator that has one; null if none has. */
-  private JsonNode ask(Map<String, Object> word) {
-    return coordinators.post("/spark/applications/" + id, word);
+  private Response ask(Report report) {
+    return coordinators.post("/spark/applications/" + id, report, Response.class);
   }
 
   private static long now() {

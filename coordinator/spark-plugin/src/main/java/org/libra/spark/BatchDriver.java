@@ -1,6 +1,5 @@
 package org.libra.spark;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.net.URISyntaxException;
@@ -27,6 +26,10 @@ import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.launch.BatchWatchdog;
 import org.libra.spark.launch.Coordinators;
 import org.libra.spark.launch.FailureLines;
+import org.libra.spark.protocol.BatchMessages.Command;
+import org.libra.spark.protocol.BatchMessages.Download;
+import org.libra.spark.protocol.BatchMessages.Report;
+import org.libra.spark.protocol.BatchMessages.Response;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -45,7 +48,6 @@ import org.slf4j.LoggerFactory;
  */
 public final class BatchDriver {
   private static final Logger LOG = LoggerFactory.getLogger(BatchDriver.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   /** The process without which this one has no purpose. {@code libra dev} sets it. */
   private static final String PARENT = "SPARK_LIBRA_PARENT";
@@ -120,14 +122,14 @@ public final class BatchDriver {
     driver.inBackground("libra-parent", driver::endWithParent);
     // The killed driver may have been admitted. Then nobody else can report the end of its program.
     long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
-    JsonNode admission = driver.untilAnswered(driver.report("starting"), withinMs);
+    Response admission = driver.untilAnswered(driver.report("starting"), withinMs);
     if (admission == null) {
       LOG.warn("no coordinator has answered");
       driver.stop();
       driver.watchdog.release();
       System.exit(0);
     }
-    if (!admission.path("wanted").asBoolean()) {
+    if (!admission.wanted()) {
       LOG.info(
           "Libra does not want this driver: another one runs the batch, or the batch has ended");
       driver.stop();
@@ -138,7 +140,7 @@ public final class BatchDriver {
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
     driver.inBackground("libra-log", driver::copyLog);
     driver.inBackground("libra-reports", driver::reportUntilEnd);
-    driver.run(admission.path("submit"));
+    driver.run(admission.submit());
     driver.isDone.countDown();
     System.exit(0);
   }
@@ -146,8 +148,8 @@ public final class BatchDriver {
   /**
    * @param submit what to run, unless an earlier driver has started it
    */
-  private void run(JsonNode submit) throws InterruptedException {
-    Map<String, Object> end;
+  private void run(Command submit) throws InterruptedException {
+    Outcome end;
     try {
       if (program == null) {
         start(submit);
@@ -156,9 +158,7 @@ public final class BatchDriver {
     } catch (IOException | IllegalArgumentException error) {
       // The second one means a path, a URL or a variable that this machine cannot have.
       LOG.error("the program did not start", error);
-      end = report("ended");
-      end.put("exitCode", 1);
-      end.put("error", List.of("the program did not start: " + error.getMessage()));
+      end = new Outcome(1, List.of("the program did not start: " + error.getMessage()));
     }
     boolean isWanted = true;
     long since = Clock.now();
@@ -166,18 +166,20 @@ public final class BatchDriver {
       boolean isCopied = log.length() == 0 || log.send();
       if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
         // The answer to this report names the nodes that can take the log now.
-        JsonNode answer = coordinators.post(path, report("running"));
-        if (answer != null && answer.path("wanted").asBoolean()) {
+        Response answer = send(report("running"));
+        if (answer != null && answer.wanted()) {
           log.follow(answer);
           Clock.sleep(LOG_PAUSE_MS);
           continue;
         }
       }
-      end.putAll(logState());
-      JsonNode answer = coordinators.post(path, end);
-      isWanted = answer == null || answer.path("wanted").asBoolean();
+
+      Response answer = send(report("ended", end));
+      isWanted = answer == null || answer.wanted();
       if (isWanted) {
-        log.follow(answer == null ? JSON.createObjectNode() : answer);
+        if (answer != null) {
+          log.follow(answer);
+        }
         Clock.sleep(PAUSE_MS);
       }
     }
@@ -199,26 +201,23 @@ public final class BatchDriver {
   }
 
   /** Starts the program, unless it must stop before that. */
-  private void start(JsonNode submit) throws IOException, InterruptedException {
+  private void start(Command submit) throws IOException, InterruptedException {
+    if (submit == null) {
+      throw new IOException("the coordinator has sent no command");
+    }
     Path work = BatchProgram.newWorkFolder(folder);
     Path plugin = work.resolve(PLUGIN);
     Files.createSymbolicLink(plugin, Path.of(plugin()));
-    for (JsonNode file : submit.path("files")) {
-      download(file, work.resolve(file.path("name").asText()));
+    for (Download file : submit.files()) {
+      download(file, work.resolve(file.name()));
     }
-    Path conf = BatchProgram.conf(folder, submit.path("conf"));
-    for (JsonNode note : submit.path("notes")) {
-      BatchProgram.note(folder, note.asText());
+    Path conf = BatchProgram.conf(folder, submit.conf());
+    for (String note : submit.notes()) {
+      BatchProgram.note(folder, note);
     }
-    Map<String, String> environment = new TreeMap<>();
-    submit
-        .path("environment")
-        .properties()
-        .forEach(it -> environment.put(it.getKey(), it.getValue().asText()));
+    Map<String, String> environment = new TreeMap<>(submit.environment());
     environment.put("SPARK_HOME", sparkHome());
-    List<String> arguments = new ArrayList<>();
-    submit.path("command").forEach(argument -> arguments.add(argument.asText()));
-    BatchFiles files = new BatchFiles(work, arguments);
+    BatchFiles files = new BatchFiles(work, submit.command());
     List<String> missing = isStopped ? List.of() : files.placeLocalFiles();
     if (!missing.isEmpty()) {
       List<String> fetch =
@@ -228,7 +227,7 @@ public final class BatchDriver {
       BatchProgram.prepare(folder, fetch, environment, () -> isStopped);
     }
     List<String> command = sparkSubmit(conf, files.arguments());
-    environment.put(BatchAgent.USER, submit.path("conf").path(BatchExtensions.USER).asText());
+    environment.put(BatchAgent.USER, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
     environment.put(JAVA_OPTIONS, options + " " + BatchAgent.write(folder.resolve("agent.jar")));
@@ -248,19 +247,19 @@ public final class BatchDriver {
   }
 
   /** Returns without the file if the batch must stop. */
-  private void download(JsonNode file, Path to) throws IOException, InterruptedException {
+  private void download(Download file, Path to) throws IOException, InterruptedException {
     int failures = 0;
     while (!isStopped) {
       try {
-        coordinators.download(file.path("url").asText(), to, MAX_SILENCE, () -> isStopped);
-        if (!sha256(to).equalsIgnoreCase(file.path("sha256").asText())) {
+        coordinators.download(file.url(), to, MAX_SILENCE, () -> isStopped);
+        if (!sha256(to).equalsIgnoreCase(file.sha256())) {
           throw new IOException("its SHA-256 is not that of the uploaded file");
         }
         return;
       } catch (IOException error) {
         // Failures do not count while all coordinators are away: the admission is final, so nobody
         // else can run the batch.
-        boolean isLibraUp = coordinators.post(path, report("running")) != null;
+        boolean isLibraUp = send(report("running")) != null;
         if (isLibraUp && ++failures == MAX_DOWNLOADS) {
           throw new IOException(
               "cannot get " + to.getFileName() + ": " + error.getMessage(), error);
@@ -282,28 +281,29 @@ public final class BatchDriver {
     }
   }
 
-  private Map<String, Object> endOf(int exitCode) {
-    Map<String, Object> end = report("ended");
+  /**
+   * How the program has ended. The exit code is null if nobody has seen the end, and the error is
+   * null after a success.
+   */
+  private record Outcome(Integer exitCode, List<String> error) {}
+
+  private Outcome endOf(int exitCode) {
     if (exitCode == BatchProgram.LOST) {
-      end.put(
-          "error",
+      return new Outcome(
+          null,
           List.of("its process has vanished. Look at what it has written before you run it again"));
-      return end;
     }
-    end.put("exitCode", exitCode);
-    if (exitCode != 0) {
-      end.put("error", FailureLines.of(log.lastLines(MAX_LAST_BYTES)));
-    }
-    return end;
+    return new Outcome(
+        exitCode, exitCode == 0 ? null : FailureLines.of(log.lastLines(MAX_LAST_BYTES)));
   }
 
   /** Tells Libra that the program runs, and ends it when Libra does not want it any more. */
   private void reportUntilEnd() {
     while (!hasEnded) {
       // The answer takes up to two seconds, so this is no busy loop.
-      JsonNode answer = untilAnswered(report("running"), Long.MAX_VALUE);
+      Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
       log.follow(answer);
-      if (answer.path("stop").asBoolean() || !answer.path("wanted").asBoolean()) {
+      if (answer.stop() || !answer.wanted()) {
         stop();
       }
       Clock.sleep(LOG_PAUSE_MS);
@@ -354,24 +354,36 @@ public final class BatchDriver {
     }
   }
 
-  private Map<String, Object> report(String phase) {
-    Map<String, Object> report = new TreeMap<>();
-    report.put("driver", name);
-    report.put("phase", phase);
-    report.putAll(BatchListener.read(folder));
-    report.putAll(logState());
-    return report;
+  private Report report(String phase) {
+    return report(phase, new Outcome(null, null));
   }
 
-  private Map<String, Object> logState() {
-    return Map.of("logLength", log.written(), "logCopies", log.copies());
+  private Report report(String phase, Outcome outcome) {
+    BatchListener.Progress progress = BatchListener.read(folder);
+    return new Report(
+        name,
+        phase,
+        progress.applicationId(),
+        progress.uiUrl(),
+        outcome.exitCode(),
+        outcome.error(),
+        log.written(),
+        log.copies(),
+        progress.usage(),
+        progress.reads(),
+        progress.writes());
+  }
+
+  /** Returns null if no coordinator answers. */
+  private Response send(Report report) {
+    return coordinators.post(path, report, Response.class);
   }
 
   /** Sends a report until a coordinator answers; null if none has answered in time. */
-  private JsonNode untilAnswered(Map<String, Object> report, long withinMs) {
+  private Response untilAnswered(Report report, long withinMs) {
     long since = Clock.now();
     while (Clock.now() - since < withinMs) {
-      JsonNode answer = coordinators.post(path, report);
+      Response answer = send(report);
       if (answer != null) {
         return answer;
       }

@@ -15,6 +15,7 @@ import org.libra.spark.common.Driver;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.Protocol;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.tables.IgnoredSettings;
@@ -58,19 +59,19 @@ import scala.Option;
  */
 final class ConnectInterceptor implements ServerInterceptor {
   private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
-  private static final Metadata.Key<String> HEADER =
-      Metadata.Key.of("libra-pool", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> POOL_NAME =
+      Metadata.Key.of(Protocol.POOL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> USER =
-      Metadata.Key.of("libra-user", Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.USER_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> CANCEL_JOBS =
-      Metadata.Key.of("libra-cancel-jobs", Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.CANCEL_JOBS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   /** The revision of {@link PushedState} that a statement relies on. */
   private static final Metadata.Key<String> REVISION =
-      Metadata.Key.of("libra-revision", Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   private static final Metadata.Key<String> BEHIND =
-      Metadata.Key.of("libra-behind", Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.BEHIND_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
   private static final String POOL = "spark.scheduler.pool";
   private static final String GROUP = Driver.JOB_GROUP;
 
@@ -110,7 +111,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CallsFromLibra.HEADER)) {
-      return CallsFromLibra.answer(call);
+      return CallsFromLibra.answer(call, headers.get(CallsFromLibra.HEADER));
     }
     String revision = headers.get(REVISION);
     if (revision != null && isBehind(revision)) {
@@ -120,7 +121,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           Status.FAILED_PRECONDITION.withDescription("this server lacks " + revision), trailers);
       return new ServerCall.Listener<Q>() {};
     }
-    String pool = headers.get(HEADER);
+    String pool = headers.get(POOL_NAME);
     String user = headers.get(USER);
     Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.protocol.Protocol;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -17,8 +18,6 @@ import org.sparkproject.connect.grpc.Status;
  * leaves the work to {@link ConnectInterceptor}.
  */
 public class LibraInterceptor implements ServerInterceptor {
-  /** Coordinators recognize the refusal by this prefix. */
-  private static final String MISMATCH = "LIBRA_PLUGIN_MISMATCH: ";
 
   private final ServerInterceptor delegate;
 
@@ -40,7 +39,9 @@ public class LibraInterceptor implements ServerInterceptor {
       @Override
       public <Q, A> ServerCall.Listener<Q> interceptCall(
           ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
-        call.close(Status.FAILED_PRECONDITION.withDescription(MISMATCH + reason), new Metadata());
+        call.close(
+            Status.FAILED_PRECONDITION.withDescription(Protocol.MISMATCH_PREFIX + reason),
+            new Metadata());
         return new ServerCall.Listener<Q>() {};
       }
     };

@@ -23,7 +23,9 @@ final class BatchDriverTest {
       "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
   private static final String ADMISSION =
       """
-      {"wanted": true, "submit": {"files": [{"name": "job.py", "url": "/job.py", "sha256": "%s"}]}}
+      {"wanted": true, "stop": false, "coordinators": [], "logNodes": [], "maxLogBytes": 1000,
+       "submit": {"command": [], "conf": {}, "environment": {},
+                  "files": [{"name": "job.py", "url": "/job.py", "sha256": "%s"}]}}
       """
           .formatted(EMPTY_SHA256);
 
@@ -43,7 +45,8 @@ final class BatchDriverTest {
     String phase = report.path("phase").asText();
     boolean isAway =
         (isDownload ? downloads.incrementAndGet() : downloads.get()) <= DOWNLOADS_IN_OUTAGE;
-    String body = isDownload ? "" : phase.equals("ended") ? "{}" : ADMISSION;
+    String body =
+        isDownload ? "" : phase.equals("ended") ? ADMISSION.replace("true", "false") : ADMISSION;
     if (phase.equals("ended")) {
       end.complete(report);
     }

@@ -2,25 +2,33 @@ package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
+import org.apache.spark.connect.proto.ConfigRequest;
+import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.calls.CallsFromLibra;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.Hello;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.usage.Operations;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.MethodDescriptor;
 import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.Status;
 
 class LibraInterceptorTest {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   @AfterEach
   void forget() {
-    Grants.update(JSON.createObjectNode());
+    Grants.update(StateUpdate.Rights.OFF);
   }
 
   @Test
@@ -28,8 +36,41 @@ class LibraInterceptorTest {
     // The rules are put into the server's first session.
     SparkSession.clearDefaultSession();
     assertEquals(List.of("Spark runs it"), execute());
-    Grants.update(JSON.createObjectNode().put("mode", "ON"));
+    Grants.update(new StateUpdate.Rights("ON", List.of(), List.of()));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
+  }
+
+  @Test
+  void everyCoordinatorHearsTheProtocolVersionButOnlyOneWithThatVersionIsServed()
+      throws IOException {
+    for (String version : List.of("1", "2")) {
+      Hello hello = Json.read(ask(version).get(0), Hello.class);
+      assertEquals(new Hello(1, SparkVersion.running(), Protocol.FEATURES), hello);
+    }
+    assertEquals("[]", ask("1", Protocol.MISSING_RIGHTS_KEY).get(0));
+    assertEquals(
+        List.of(
+            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 1, but the coordinator speaks"
+                + " protocol 2."),
+        ask("2", Protocol.MISSING_RIGHTS_KEY));
+  }
+
+  /**
+   * Reads keys as a coordinator with this protocol version does. Returns the values, and then why
+   * the call was closed.
+   */
+  private static List<String> ask(String version, String... keys) {
+    Operations.takeMissing();
+    List<String> events = new ArrayList<>();
+    Metadata headers = new Metadata();
+    headers.put(CallsFromLibra.HEADER, version);
+    ConfigRequest.Builder request = ConfigRequest.newBuilder();
+    request.getOperationBuilder().getGetOptionBuilder().addAllKeys(List.of(keys));
+    ServerCall.Listener<Object> listener =
+        new LibraInterceptor().interceptCall(new Call(events), headers, null);
+    listener.onMessage(request.build());
+    listener.onHalfClose();
+    return events;
   }
 
   /** Sends a request through the interceptor. Returns what happens to the request. */
@@ -70,7 +111,9 @@ class LibraInterceptorTest {
     public void sendHeaders(Metadata headers) {}
 
     @Override
-    public void sendMessage(Object message) {}
+    public void sendMessage(Object message) {
+      ((ConfigResponse) message).getPairsList().forEach(pair -> events.add(pair.getValue()));
+    }
 
     @Override
     public boolean isCancelled() {

@@ -1,6 +1,5 @@
 package org.libra.spark.calls;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
@@ -8,6 +7,13 @@ import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.Hello;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.protocol.SessionMessages;
+import org.libra.spark.protocol.StateUpdate;
 import org.libra.spark.rights.CatalogObject;
 import org.libra.spark.rights.GrantRequest;
 import org.libra.spark.session.SessionStates;
@@ -27,50 +33,25 @@ import org.sparkproject.connect.grpc.Status;
  */
 public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
   public static final Metadata.Key<String> HEADER =
-      Metadata.Key.of("libra-call", Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.CALL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Logger LOG = LoggerFactory.getLogger(CallsFromLibra.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
-
-  /**
-   * Read: the operations of this server. {@code libra.operations/N}: those that have changed since
-   * answer N.
-   */
-  private static final String OPERATIONS = "libra.operations";
-
-  /** Read: the number of tasks that run now, of each operation that has some. */
-  private static final String TASKS = "libra.tasks";
-
-  /** Read: see {@link Profiles}. The id of an operation follows. */
-  private static final String PROFILE = "libra.profile/";
-
-  /** Read: the changes of grants that statements wait for. Waits for one for some seconds. */
-  private static final String GRANT_REQUESTS = "libra.grant-requests";
-
-  /** Set: the end of such a request. */
-  private static final String GRANT_ANSWER = "libra.grant-answer";
-
-  /** Read: see {@link CatalogObject}. A table, schema or catalog follows, as JSON. */
-  private static final String OBJECT = "libra.object/";
-
-  /** Read: {@link Operations#takeMissing}. */
-  private static final String MISSING_RIGHTS = "libra.missing-rights";
-
-  /** Read: {@link SessionStates#changes}. Set: {@link SessionStates#open}. */
-  private static final String SESSION = "libra.session";
-
-  /** Set: see {@link PushedState}. */
-  private static final String STATE = "libra.state";
 
   private final ServerCall<Q, A> call;
+  private final String version;
   private Q request;
 
-  private CallsFromLibra(ServerCall<Q, A> call) {
+  private CallsFromLibra(ServerCall<Q, A> call, String version) {
     this.call = call;
+    this.version = version;
   }
 
-  public static <Q, A> ServerCall.Listener<Q> answer(ServerCall<Q, A> call) {
+  /**
+   * Returns the listener that answers the call. {@code version} is the coordinator's protocol
+   * version.
+   */
+  public static <Q, A> ServerCall.Listener<Q> answer(ServerCall<Q, A> call, String version) {
     call.request(1);
-    return new CallsFromLibra<>(call);
+    return new CallsFromLibra<>(call, version);
   }
 
   @Override
@@ -84,12 +65,24 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
     try {
       ConfigResponse.Builder response = ConfigResponse.newBuilder();
       ConfigRequest.Operation operation = ((ConfigRequest) request).getOperation();
-      SparkContext context = SparkContext$.MODULE$.getActive().get();
+      if (operation.hasGetOption() && operation.getGetOption().getKeysCount() == 0) {
+        // Every coordinator gets this answer, so that it can say which versions differ.
+        Hello hello = new Hello(Protocol.VERSION, SparkVersion.running(), Protocol.FEATURES);
+        response.addPairs(pair("", Json.write(hello)));
+      } else if (!version.equals(String.valueOf(Protocol.VERSION))) {
+        String reason =
+            "Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s."
+                .formatted(Protocol.VERSION, version);
+        call.close(
+            Status.FAILED_PRECONDITION.withDescription(Protocol.MISMATCH_PREFIX + reason),
+            new Metadata());
+        return;
+      }
       for (String key : operation.getGetOption().getKeysList()) {
-        response.addPairs(pair(key, read(key, context)));
+        response.addPairs(pair(key, read(key)));
       }
       for (KeyValue pair : operation.getSet().getPairsList()) {
-        response.addPairs(pair(pair.getKey(), set(pair, context)));
+        response.addPairs(pair(pair.getKey(), set(pair.getKey(), pair.getValue())));
       }
       call.sendHeaders(new Metadata());
       call.sendMessage((A) response.build());
@@ -106,43 +99,40 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
     return KeyValue.newBuilder().setKey(key).setValue(value).build();
   }
 
-  private static String read(String key, SparkContext context) throws IOException {
-    if (key.startsWith(SESSION)) {
-      return SessionStates.changes(JSON.readTree(key.substring(SESSION.length() + 1)));
-    }
-    if (key.equals(TASKS)) {
-      return Operations.runningTasks(context);
-    }
-    if (key.equals(GRANT_REQUESTS)) {
-      return GrantRequest.next();
-    }
-    if (key.startsWith(OBJECT)) {
-      return CatalogObject.describe(JSON.readTree(key.substring(OBJECT.length())));
-    }
-    if (key.equals(MISSING_RIGHTS)) {
-      return Operations.takeMissing();
-    }
-    if (key.startsWith(PROFILE)) {
-      return Profiles.of(key.substring(PROFILE.length()), context);
-    }
-    if (!key.startsWith(OPERATIONS)) {
-      throw new IllegalArgumentException("unknown key: " + key);
-    }
+  private static String read(String key) throws IOException {
+    // Everything after the first slash is the argument of the call.
     int slash = key.indexOf('/');
-    return Operations.changedSince(
-        slash < 0 ? 0 : Long.parseLong(key.substring(slash + 1)), context);
+    String argument = key.substring(slash + 1);
+    return switch (slash < 0 ? key : key.substring(0, slash + 1)) {
+      case Protocol.OPERATIONS_KEY -> Json.write(Operations.changedSince(0, context()));
+      case Protocol.OPERATIONS_KEY + "/" ->
+          Json.write(Operations.changedSince(Long.parseLong(argument), context()));
+      case Protocol.TASKS_KEY -> Json.write(Operations.runningTasks(context()));
+      case Protocol.PROFILE_KEY -> Json.write(Profiles.of(argument, context()));
+      case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.next().map(Json::write).orElse("");
+      case Protocol.OBJECT_KEY ->
+          Json.write(CatalogObject.describe(Json.read(argument, GrantMessages.Grant.class)));
+      case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissing());
+      case Protocol.SESSION_CHANGES_KEY ->
+          SessionStates.changes(Json.read(argument, SessionMessages.ChangesRequest.class));
+      default -> throw new IllegalArgumentException("unknown key: " + key);
+    };
   }
 
-  private static String set(KeyValue pair, SparkContext context) throws IOException {
-    if (pair.getKey().equals(SESSION)) {
-      return SessionStates.open(JSON.readTree(pair.getValue()));
-    }
-    if (pair.getKey().equals(GRANT_ANSWER)) {
-      return GrantRequest.answer(JSON.readTree(pair.getValue()));
-    }
-    if (!pair.getKey().equals(STATE)) {
-      throw new IllegalArgumentException("unknown key: " + pair.getKey());
-    }
-    return PushedState.update(JSON.readTree(pair.getValue()), context);
+  private static String set(String key, String value) throws IOException {
+    return switch (key) {
+      case Protocol.STATE_KEY -> PushedState.update(Json.read(value, StateUpdate.class), context());
+      case Protocol.OPEN_SESSION_KEY ->
+          SessionStates.open(Json.read(value, SessionMessages.Open.class));
+      case Protocol.GRANT_ANSWER_KEY -> {
+        GrantRequest.answer(Json.read(value, GrantMessages.Answer.class));
+        yield "null";
+      }
+      default -> throw new IllegalArgumentException("unknown key: " + key);
+    };
+  }
+
+  private static SparkContext context() {
+    return SparkContext$.MODULE$.getActive().get();
   }
 }

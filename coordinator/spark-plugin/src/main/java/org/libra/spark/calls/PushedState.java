@@ -1,8 +1,8 @@
 package org.libra.spark.calls;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.StateUpdate;
 
 /**
  * What Libra has told this server, with its revision.
@@ -46,11 +46,11 @@ public final class PushedState {
   }
 
   /** Takes over a newer state. Returns the revision that this server has now. */
-  static synchronized String update(JsonNode state, SparkContext present) {
-    Revision sent = Revision.parse(state.path("revision").asText());
+  static synchronized String update(StateUpdate state, SparkContext present) {
+    Revision sent = Revision.parse(state.revision());
     if (context != present || revision.isBefore(sent)) {
-      SchedulerPools.update(state.path("pools"), present);
-      Grants.update(state.path("rights"));
+      SchedulerPools.update(state.pools(), present);
+      Grants.update(state.rights());
       revision = sent;
       context = present;
     }

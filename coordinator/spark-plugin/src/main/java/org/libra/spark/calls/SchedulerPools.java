@@ -1,11 +1,12 @@
 package org.libra.spark.calls;
 
-import com.fasterxml.jackson.databind.JsonNode;
+import java.util.List;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.Pool;
 import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskScheduler;
+import org.libra.spark.protocol.StateUpdate;
 
 /** Gives the pools of Spark's scheduler the weights that they have in Libra. */
 final class SchedulerPools {
@@ -15,20 +16,16 @@ final class SchedulerPools {
    * Creates the pools that are missing, and changes the others. Those that Libra does not name
    * stay.
    */
-  static void update(JsonNode pools, SparkContext context) {
+  static void update(List<StateUpdate.Pool> pools, SparkContext context) {
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return;
     }
     TaskScheduler scheduler = context.taskScheduler();
     // Spark holds this lock whenever it uses the pools.
     synchronized (scheduler) {
-      for (JsonNode pool : pools) {
-        scala.Enumeration.Value mode =
-            SchedulingMode.withName(pool.path("schedulingMode").asText());
-        int minShare = pool.path("minShare").asInt();
-        replace(
-            scheduler.rootPool(),
-            new Pool(pool.path("name").asText(), mode, minShare, pool.path("weight").asInt()));
+      for (StateUpdate.Pool pool : pools) {
+        scala.Enumeration.Value mode = SchedulingMode.withName(pool.schedulingMode());
+        replace(scheduler.rootPool(), new Pool(pool.name(), mode, pool.minShare(), pool.weight()));
       }
     }
   }

@@ -1,6 +1,5 @@
 package org.libra.spark.compat;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.spark.sql.connector.catalog.CatalogManager;
@@ -44,17 +43,16 @@ public final class SessionPath {
     return entries;
   }
 
-  /** Sets the path that {@link #of} has returned. JSON's null removes it. */
-  public static void set(CatalogManager catalogs, JsonNode path)
+  /** Sets the path that {@link #of} has returned. Null removes the path. */
+  public static void set(CatalogManager catalogs, String[][] path)
       throws ReflectiveOperationException {
-    if (path.isNull()) {
+    if (path == null) {
       catalogs.getClass().getMethod("clearSessionPath").invoke(catalogs);
       return;
     }
     List<Object> entries = new ArrayList<>();
-    for (JsonNode entry : path) {
-      List<String> parts = new ArrayList<>();
-      entry.forEach(part -> parts.add(part.asText()));
+    for (String[] entry : path) {
+      List<String> parts = List.of(entry);
       entries.add(
           parts.isEmpty()
               ? Class.forName(CURRENT_SCHEMA).getField("MODULE$").get(null)

@@ -2,13 +2,16 @@ package org.libra.spark.grants;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import org.libra.spark.common.RecentEntries;
+import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.Protocol;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 
 /**
@@ -26,9 +29,9 @@ public record Caller(
    * its clients.
    */
   private static final Metadata.Key<byte[]> HEADER =
-      Metadata.Key.of("libra-caller-bin", Metadata.BINARY_BYTE_MARSHALLER);
+      Metadata.Key.of(Protocol.CALLER_HEADER, Metadata.BINARY_BYTE_MARSHALLER);
 
-  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final Logger LOG = LoggerFactory.getLogger(Caller.class);
 
   /** By user and header. A user sends the same header with each request. */
   private static final Map<List<String>, Caller> PARSED = RecentEntries.upTo(1_000);
@@ -40,22 +43,13 @@ public record Caller(
   public static final Caller RESTORER = new Caller("", List.of(""), true, false, false);
 
   /** For requests that do not come from Libra. */
-  public static final Caller NOBODY = of("", JSON.createObjectNode());
+  public static final Caller NOBODY = of("", CallerInfo.PLAIN_USER);
 
-  /**
-   * @param json an object with the fields {@code groups}, {@code isAdmin}, {@code isReader} and
-   *     {@code runsAgain}
-   */
-  public static Caller of(String name, JsonNode json) {
+  /** Returns the caller with this name, and with these groups and this role. */
+  public static Caller of(String name, CallerInfo info) {
     List<String> principals = new ArrayList<>(List.of(name, "everyone"));
-    json.path("groups").forEach(group -> principals.add("group " + group.asText()));
-    boolean isAdmin = json.path("isAdmin").asBoolean();
-    return new Caller(
-        name,
-        principals,
-        isAdmin,
-        json.path("isReader").asBoolean(),
-        json.path("runsAgain").asBoolean());
+    info.groups().forEach(group -> principals.add("group " + group));
+    return new Caller(name, principals, info.isAdmin(), info.isReader(), info.runsAgain());
   }
 
   /** The caller of a request; {@code user} is null if Libra names none. */
@@ -70,8 +64,10 @@ public record Caller(
 
   private static Caller parse(List<String> userAndHeader) {
     try {
-      return of(userAndHeader.get(0), JSON.readTree(userAndHeader.get(1)));
-    } catch (IOException unreadable) {
+      return of(userAndHeader.get(0), Json.read(userAndHeader.get(1), CallerInfo.class));
+    } catch (IOException error) {
+      LOG.warn(
+          "a request gets no rights, because its header {} is not valid", HEADER.name(), error);
       return NOBODY;
     }
   }

@@ -1,14 +1,14 @@
 package org.libra.spark.grants;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.StateUpdate;
 
 /** Who may do what. Libra has the grants, and sends them: see {@code PushedState}. */
 public final class Grants {
@@ -21,13 +21,12 @@ public final class Grants {
 
   /** A grant as Libra has it. */
   public record Grant(Right right, Securable object, String principal) {
-    public void write(ObjectNode json) {
-      object.write(json.put("to", principal).put("right", right.name()));
+    public GrantMessages.Grant toMessage() {
+      return new GrantMessages.Grant(right.name(), object.kind().name(), object.name(), principal);
     }
   }
 
-  private static final ObjectMapper JSON = new ObjectMapper();
-  private static volatile Grants present = new Grants(JSON.createObjectNode());
+  private static volatile Grants present = new Grants(StateUpdate.Rights.OFF);
 
   public final Mode mode;
   public final List<Grant> all = new ArrayList<>();
@@ -38,24 +37,24 @@ public final class Grants {
   /** Users with the groups and the role of their last login. */
   private final Map<String, Caller> users = new HashMap<>();
 
-  private Grants(JsonNode state) {
-    mode = Mode.valueOf(state.path("mode").asText(Mode.OFF.name()));
-    for (JsonNode json : state.path("grants")) {
-      Right right = Right.valueOf(json.path("right").asText());
-      Grant grant = new Grant(right, Securable.read(json), json.path("to").asText());
+  private Grants(StateUpdate.Rights state) {
+    mode = Mode.valueOf(state.mode());
+    for (GrantMessages.Grant message : state.grants()) {
+      Right right = Right.valueOf(message.right());
+      Grant grant = new Grant(right, Securable.of(message), message.to());
       all.add(grant);
       byObject
           .computeIfAbsent(grant.object().key(), key -> new HashMap<>())
           .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
           .add(right);
     }
-    for (JsonNode user : state.path("users")) {
-      String name = user.path("name").asText();
-      users.put(name, Caller.of(name, user));
+    for (StateUpdate.User user : state.users()) {
+      CallerInfo info = new CallerInfo(user.groups(), user.isAdmin(), false, false);
+      users.put(user.name(), Caller.of(user.name(), info));
     }
   }
 
-  public static void update(JsonNode state) {
+  public static void update(StateUpdate.Rights state) {
     present = new Grants(state);
   }
 
@@ -100,6 +99,6 @@ public final class Grants {
   /** A user who need not be there now, such as the owner of a view. */
   public Caller user(String name) {
     Caller known = users.get(name);
-    return known == null ? Caller.of(name, JSON.createObjectNode()) : known;
+    return known == null ? Caller.of(name, CallerInfo.PLAIN_USER) : known;
   }
 }

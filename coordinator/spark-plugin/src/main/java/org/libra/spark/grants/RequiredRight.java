@@ -1,6 +1,6 @@
 package org.libra.spark.grants;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
+import org.libra.spark.protocol.GrantMessages;
 
 /** A right that a plan needs. */
 public record RequiredRight(Caller caller, Right right, Securable object) {
@@ -67,7 +67,8 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
     return "GRANT " + right + on + " TO " + user;
   }
 
-  public void write(ObjectNode json) {
-    new Grants.Grant(right, object, caller.name()).write(json);
+  /** Returns the grant that would give this right to the user. */
+  public GrantMessages.Grant toMessage() {
+    return new Grants.Grant(right, object, caller.name()).toMessage();
   }
 }

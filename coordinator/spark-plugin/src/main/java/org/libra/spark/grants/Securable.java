@@ -1,7 +1,5 @@
 package org.libra.spark.grants;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
@@ -14,6 +12,7 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.libra.spark.protocol.GrantMessages;
 
 /**
  * What a right is for.
@@ -68,16 +67,10 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return new Securable(Kind.COMMAND, List.of(name), "");
   }
 
-  public static Securable read(JsonNode json) {
-    List<String> name = new ArrayList<>();
-    json.path("name").forEach(part -> name.add(part.asText()));
-    Kind kind = Kind.valueOf(json.path("kind").asText());
-    return kind == Kind.PATH ? path(name.get(0)) : new Securable(kind, name, "");
-  }
-
-  void write(ObjectNode json) {
-    json.put("kind", kind.name());
-    name.forEach(json.putArray("name")::add);
+  /** Returns the object of a grant that Libra has sent. */
+  public static Securable of(GrantMessages.Grant grant) {
+    Kind kind = Kind.valueOf(grant.kind());
+    return kind == Kind.PATH ? path(grant.name().get(0)) : new Securable(kind, grant.name(), "");
   }
 
   /** The schema of a table, or the catalog of a schema. */

@@ -1,14 +1,11 @@
 package org.libra.spark.launch;
 
-import com.fasterxml.jackson.core.type.TypeReference;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.LinkedHashSet;
-import java.util.Map;
+import java.util.List;
 import java.util.Set;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
@@ -18,6 +15,9 @@ import org.apache.spark.scheduler.SparkListenerApplicationEnd;
 import org.apache.spark.scheduler.SparkListenerApplicationStart;
 import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.libra.spark.protocol.BatchMessages;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.MayBeAbsent;
 import org.libra.spark.usage.Usage;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -33,7 +33,6 @@ public final class BatchListener extends SparkListener {
   static final String FOLDER = "SPARK_LIBRA_FOLDER";
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchListener.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final String FILE = "application";
   private static final long INTERVAL_MS = 1_000;
 
@@ -53,12 +52,23 @@ public final class BatchListener extends SparkListener {
     coresPerTask = conf.getInt("spark.task.cpus", 1);
   }
 
-  /** What the listener has written last; empty if there is no Spark application. */
-  public static Map<String, Object> read(Path folder) {
+  /** What the listener knows about the program. It passes this to the driver in a file. */
+  public record Progress(
+      @MayBeAbsent String applicationId,
+      @MayBeAbsent String uiUrl,
+      @MayBeAbsent BatchMessages.Totals usage,
+      List<String> reads,
+      List<String> writes) {}
+
+  /**
+   * Returns what the listener has written last. Without a Spark application, all fields are null or
+   * empty.
+   */
+  public static Progress read(Path folder) {
     try {
-      return JSON.readValue(folder.resolve(FILE).toFile(), new TypeReference<>() {});
+      return Json.read(Files.readString(folder.resolve(FILE)), Progress.class);
     } catch (IOException noApplication) {
-      return Map.of();
+      return new Progress(null, null, null, List.of(), List.of());
     }
   }
 
@@ -108,18 +118,15 @@ public final class BatchListener extends SparkListener {
     if (folder == null) {
       return;
     }
-    ObjectNode application = JSON.createObjectNode().put("applicationId", applicationId);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    context.flatMap(SparkContext::uiWebUrl).foreach(url -> application.put("uiUrl", url));
-    READS.forEach(application.putArray("reads")::add);
-    WRITES.forEach(application.putArray("writes")::add);
-    ObjectNode consumed = application.putObject("usage");
-    USAGE.write(consumed);
-    consumed.put("coreSeconds", consumed.remove("coreMs").asLong() / 1000.0);
+    String uiUrl = context.flatMap(SparkContext::uiWebUrl).getOrElse(() -> null);
+    Progress progress =
+        new Progress(
+            applicationId, uiUrl, USAGE.toBatchTotals(), List.copyOf(READS), List.copyOf(WRITES));
     Path file = Path.of(folder, FILE);
     Path next = Path.of(folder, FILE + ".new");
     try {
-      Files.write(next, JSON.writeValueAsBytes(application));
+      Files.writeString(next, Json.write(progress));
       Files.move(next, file, StandardCopyOption.ATOMIC_MOVE);
     } catch (IOException error) {
       LOG.debug("cannot write {}", file, error);

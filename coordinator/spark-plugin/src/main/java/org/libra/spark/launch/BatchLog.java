@@ -1,6 +1,5 @@
 package org.libra.spark.launch;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.charset.StandardCharsets;
@@ -10,6 +9,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.libra.spark.launch.BatchProgram.Clock;
+import org.libra.spark.protocol.BatchMessages;
+import org.libra.spark.protocol.Json;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -65,15 +66,13 @@ public final class BatchLog {
   }
 
   /** Takes over which nodes keep the log, and its maximum length, from the answer to a report. */
-  public void follow(JsonNode answer) {
+  public void follow(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
-    answer
-        .path("logNodes")
-        .forEach(node -> named.put(node.path("id").asInt(), node.path("url").asText()));
+    answer.logNodes().forEach(node -> named.put(node.id(), node.url()));
     if (!named.isEmpty()) {
       nodes = named;
     }
-    maxLength = answer.path("maxLogBytes").asLong(maxLength);
+    maxLength = answer.maxLogBytes();
   }
 
   /** The length of the part that Libra keeps. */
@@ -121,11 +120,11 @@ public final class BatchLog {
         log.seek(offset);
         log.readFully(chunk, 0, length);
         Coordinators.Stored answer = coordinators.put(url + path + offset, chunk, length);
-        boolean isGap = answer.status() == CONFLICT && answer.body().has("length");
-        if (answer.status() != 200 && !isGap) {
+        // With CONFLICT, the node lacks earlier bytes, and says where to continue.
+        if (answer.status() != 200 && answer.status() != CONFLICT) {
           throw new IOException("HTTP status " + answer.status());
         }
-        long has = answer.body().path("length").asLong();
+        long has = Json.read(answer.body(), BatchMessages.LogLength.class).length();
         stored.put(node, has);
         if (has == offset) {
           throw new IOException("it has taken none of " + length + " bytes");

@@ -4,7 +4,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.io.File;
 import java.io.IOException;
 import java.io.OutputStream;
@@ -112,11 +111,9 @@ public final class BatchProgram {
    * Writes Spark's settings into a file that only this user can read. Some are secrets, and
    * arguments are public.
    */
-  public static Path conf(Path folder, JsonNode settings) throws IOException {
+  public static Path conf(Path folder, Map<String, String> settings) throws IOException {
     Properties conf = new Properties();
-    settings
-        .properties()
-        .forEach(setting -> conf.setProperty(setting.getKey(), setting.getValue().asText()));
+    conf.putAll(settings);
     Path file = folder.resolve("conf");
     Files.deleteIfExists(file);
     Files.createFile(

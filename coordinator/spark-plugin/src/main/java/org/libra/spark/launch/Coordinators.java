@@ -1,7 +1,6 @@
 package org.libra.spark.launch;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.core.JsonProcessingException;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.URI;
@@ -22,7 +21,6 @@ import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -31,6 +29,8 @@ import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 import org.libra.spark.launch.BatchProgram.Clock;
+import org.libra.spark.protocol.DriverResponse;
+import org.libra.spark.protocol.Json;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -48,7 +48,6 @@ public final class Coordinators {
   static final String CERTIFICATES = "SPARK_LIBRA_CA";
 
   private static final Logger LOG = LoggerFactory.getLogger(Coordinators.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final String SECRET_HEADER = "Libra-Secret";
   private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
 
@@ -58,8 +57,8 @@ public final class Coordinators {
   /** Time between two looks at how far a download is. */
   private static final long LOOK_MS = 200;
 
-  /** The answer to a {@link #put}. */
-  record Stored(int status, JsonNode body) {}
+  /** The HTTP status and the body of the answer to a {@link #put}. */
+  record Stored(int status, String body) {}
 
   private final HttpClient client;
   private final String secret;
@@ -85,23 +84,27 @@ public final class Coordinators {
     return addresses;
   }
 
-  /** Sends JSON. Returns the answer of the first coordinator that has one; null if none has. */
-  public JsonNode post(String path, Map<String, Object> body) {
+  /**
+   * Sends a report. Returns the answer of the first coordinator that gives one; null if none does.
+   */
+  public <T extends DriverResponse> T post(String path, Object report, Class<T> answerType) {
     for (String coordinator : addresses) {
       try {
         HttpRequest request =
             request(coordinator + path)
                 .timeout(ANSWER_WITHIN)
                 .header("content-type", "application/json")
-                .POST(BodyPublishers.ofString(JSON.writeValueAsString(body)))
+                .POST(BodyPublishers.ofString(Json.write(report)))
                 .build();
         HttpResponse<String> response = client.send(request, BodyHandlers.ofString());
         if (response.statusCode() == 200) {
-          JsonNode answer = JSON.readTree(response.body());
-          follow(coordinator, answer.path("coordinators"));
+          T answer = Json.read(response.body(), answerType);
+          follow(coordinator, answer.coordinators());
           return answer;
         }
         LOG.debug("{}: {} {}", coordinator, response.statusCode(), response.body());
+      } catch (JsonProcessingException error) {
+        LOG.warn("{}: the answer is not valid", coordinator, error);
       } catch (IOException | InterruptedException | RuntimeException error) {
         LOG.debug("{}: no answer", coordinator, error);
       }
@@ -118,8 +121,7 @@ public final class Coordinators {
             .PUT(BodyPublishers.ofByteArray(bytes, 0, length))
             .build();
     HttpResponse<String> response = client.send(request, BodyHandlers.ofString());
-    boolean isJson = response.body().startsWith("{");
-    return new Stored(response.statusCode(), JSON.readTree(isJson ? response.body() : "{}"));
+    return new Stored(response.statusCode(), response.body());
   }
 
   /**
@@ -195,9 +197,8 @@ public final class Coordinators {
   }
 
   /** Nodes come and go. The first of the list is the one that looks after this driver. */
-  private void follow(String answered, JsonNode known) {
-    List<String> next = new ArrayList<>();
-    known.forEach(address -> next.add(address.asText()));
+  private void follow(String answered, List<String> known) {
+    List<String> next = new ArrayList<>(known);
     if (!next.contains(answered)) {
       next.add(answered);
     }

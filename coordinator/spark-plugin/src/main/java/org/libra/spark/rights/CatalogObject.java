@@ -1,9 +1,5 @@
 package org.libra.spark.rights;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -19,6 +15,7 @@ import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.protocol.GrantMessages;
 import scala.Option;
 
 /**
@@ -29,7 +26,6 @@ import scala.Option;
  *     OWN}
  */
 public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final String SPARK_CATALOG = "spark_catalog";
 
   static CatalogObject of(Securable object, SparkSession session) {
@@ -65,10 +61,13 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
     return new CatalogObject(exists, owners);
   }
 
-  /** Answers Libra, which asks before it changes grants for REST or the command line. */
-  public static String describe(JsonNode object) {
+  /**
+   * Describes the object of a grant. Libra asks for this before it changes grants for REST or the
+   * command line.
+   */
+  public static GrantMessages.ObjectInfo describe(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();
-    return session.withActive(() -> of(Securable.read(object), session)).toJson().toString();
+    return session.withActive(() -> of(Securable.of(grant), session)).toMessage();
   }
 
   /** The user who has created a table or view; null or empty if the catalog does not know that. */
@@ -113,10 +112,8 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
     }
   }
 
-  ObjectNode toJson() {
-    ObjectNode json = JSON.createObjectNode().put("exists", exists);
-    ArrayNode all = json.putArray("owners");
-    owners.forEach(owner -> owner.write(all.addObject()));
-    return json;
+  GrantMessages.ObjectInfo toMessage() {
+    return new GrantMessages.ObjectInfo(
+        exists, owners.stream().map(Grants.Grant::toMessage).toList());
   }
 }

@@ -1,9 +1,8 @@
 package org.libra.spark.rights;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.UUID;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
@@ -11,10 +10,10 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.protocol.GrantMessages;
 
 /** A GRANT or REVOKE statement. Its result has a row for each warning of Libra. */
 final class GrantChange implements ExternalCommandRunner {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   /**
    * @param isUser whether the word USER stands before the name. Otherwise Libra may take it for
@@ -43,17 +42,22 @@ final class GrantChange implements ExternalCommandRunner {
 
   @Override
   public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
-    ObjectNode request = JSON.createObjectNode();
-    request.put("user", Caller.current().name()).put("revoke", isRevoke);
-    request.set("object", CatalogObject.of(object, session).toJson());
-    ArrayNode users = request.putArray("users");
-    principals.stream().filter(Principal::isUser).forEach(user -> users.add(user.name()));
-    ArrayNode grants = request.putArray("grants");
+    List<String> users =
+        principals.stream().filter(Principal::isUser).map(Principal::name).toList();
+    List<GrantMessages.Grant> grants = new ArrayList<>();
     for (Right right : rights) {
       for (Principal principal : principals) {
-        new Grants.Grant(right, object, principal.name()).write(grants.addObject());
+        grants.add(new Grants.Grant(right, object, principal.name()).toMessage());
       }
     }
+    GrantMessages.Request request =
+        new GrantMessages.Request(
+            UUID.randomUUID().toString(),
+            Caller.current().name(),
+            isRevoke,
+            grants,
+            users,
+            CatalogObject.of(object, session).toMessage());
     try {
       return GrantRequest.send(request).stream()
           .map(warning -> "Warning: " + warning)

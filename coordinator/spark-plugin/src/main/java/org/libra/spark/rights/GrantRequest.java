@@ -1,18 +1,15 @@
 package org.libra.spark.rights;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.UUID;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import org.libra.spark.common.Errors;
+import org.libra.spark.protocol.GrantMessages;
 
 /**
  * A change of grants that a statement asks of Libra.
@@ -22,7 +19,6 @@ import org.libra.spark.common.Errors;
  * handed out again; its changes have the same effect twice.
  */
 public final class GrantRequest {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   /** Libra waits 3 s for an answer. */
   private static final long WAIT_MS = 2_000;
@@ -38,14 +34,14 @@ public final class GrantRequest {
   /** The requests without an answer by id, the oldest first. The lock of this class guards them. */
   private static final Map<String, GrantRequest> OPEN = new LinkedHashMap<>();
 
-  private final String json;
-  private final CompletableFuture<JsonNode> answer = new CompletableFuture<>();
+  private final GrantMessages.Request message;
+  private final CompletableFuture<GrantMessages.Answer> answer = new CompletableFuture<>();
 
   /** A time of {@link System#nanoTime}. */
   private long nextAt = System.nanoTime();
 
-  private GrantRequest(String json) {
-    this.json = json;
+  private GrantRequest(GrantMessages.Request message) {
+    this.message = message;
   }
 
   /**
@@ -54,25 +50,23 @@ public final class GrantRequest {
    * @return Libra's warnings
    * @throws IllegalStateException if Libra refuses it, or does not answer
    */
-  static List<String> send(ObjectNode changes) throws InterruptedException {
-    String id = UUID.randomUUID().toString();
-    GrantRequest request = new GrantRequest(changes.put("id", id).toString());
+  static List<String> send(GrantMessages.Request message) throws InterruptedException {
+    String id = message.id();
+    GrantRequest request = new GrantRequest(message);
     synchronized (GrantRequest.class) {
       OPEN.put(id, request);
       GrantRequest.class.notify();
     }
     try {
-      JsonNode answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
-      String error = answer.path("error").asText();
-      if (answer.path("isNotRevoked").asBoolean()) {
+      GrantMessages.Answer answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
+      String error = answer.error();
+      if (answer.isNotRevoked()) {
         throw Errors.of("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
       }
       if (!error.isEmpty()) {
         throw new IllegalStateException(error);
       }
-      List<String> warnings = new ArrayList<>();
-      answer.path("warnings").forEach(warning -> warnings.add(warning.asText()));
-      return warnings;
+      return answer.warnings();
     } catch (TimeoutException | ExecutionException late) {
       throw new IllegalStateException("Libra has not confirmed it in time; run it again", late);
     } finally {
@@ -83,15 +77,15 @@ public final class GrantRequest {
     }
   }
 
-  /** The next request as JSON; empty if none comes for some seconds. */
-  public static synchronized String next() {
+  /** Waits up to two seconds for the next request that Libra must commit. */
+  public static synchronized Optional<GrantMessages.Request> next() {
     long end = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(WAIT_MS);
     try {
       for (long now = System.nanoTime(); now < end; now = System.nanoTime()) {
         for (GrantRequest request : OPEN.values()) {
           if (request.nextAt <= now) {
             request.nextAt = now + TimeUnit.MILLISECONDS.toNanos(REPEAT_AFTER_MS);
-            return request.json;
+            return Optional.of(request.message);
           }
         }
         TimeUnit.NANOSECONDS.timedWait(GrantRequest.class, end - now);
@@ -99,14 +93,14 @@ public final class GrantRequest {
     } catch (InterruptedException stopped) {
       Thread.currentThread().interrupt();
     }
-    return "";
+    return Optional.empty();
   }
 
-  public static synchronized String answer(JsonNode json) {
-    GrantRequest request = OPEN.get(json.path("id").asText());
+  /** Passes Libra's answer to the statement that waits for it, if there still is one. */
+  public static synchronized void answer(GrantMessages.Answer answer) {
+    GrantRequest request = OPEN.get(answer.id());
     if (request != null) {
-      request.answer.complete(json);
+      request.answer.complete(answer);
     }
-    return JSON.nullNode().toString();
   }
 }

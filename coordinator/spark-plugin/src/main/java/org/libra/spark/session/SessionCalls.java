@@ -1,13 +1,11 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.google.common.cache.CacheBuilder;
 import java.io.IOException;
 import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
@@ -32,6 +30,8 @@ import org.apache.spark.sql.execution.command.CreateFunctionCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.libra.spark.protocol.Definitions.RecordedCall;
+import org.libra.spark.protocol.Json;
 import org.libra.spark.rights.ClientPlans;
 import scala.Option;
 
@@ -41,7 +41,6 @@ import scala.Option;
  * came.
  */
 final class SessionCalls {
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final int MAX_NOTED = 1_000;
 
   /** A call can wait this long for its end while other statements of the session end. */
@@ -63,11 +62,11 @@ final class SessionCalls {
   private final SessionHolder holder;
 
   /** By kind and name. A call that fails creates nothing, so nobody takes it. */
-  private final Map<String, ObjectNode> noted =
+  private final Map<String, RecordedCall> noted =
       CacheBuilder.newBuilder()
           .maximumSize(MAX_NOTED)
           .expireAfterWrite(NOTED_FOR)
-          .<String, ObjectNode>build()
+          .<String, RecordedCall>build()
           .asMap();
 
   /** The global temporary views that the session has tried to create. */
@@ -84,12 +83,12 @@ final class SessionCalls {
     return Pattern.compile("\\b(?:" + words + ")\\b", Pattern.CASE_INSENSITIVE);
   }
 
-  private static ObjectNode of(Command command) {
-    return JSON.createObjectNode().put("command", command.toByteArray());
+  private static RecordedCall of(Command command) {
+    return new RecordedCall(null, command.toByteArray(), null);
   }
 
-  private static ObjectNode of(String sql) {
-    return JSON.createObjectNode().put("sql", sql);
+  private static RecordedCall of(String sql) {
+    return new RecordedCall(sql, null, null);
   }
 
   /**
@@ -98,16 +97,15 @@ final class SessionCalls {
    */
   static SessionLog.Call dependencies(String name, String value) {
     try {
-      JsonNode json = JSON.readTree(value);
+      RecordedCall call = Json.read(value, RecordedCall.class);
       StringBuilder text =
           new StringBuilder(
-              json.has("sql")
-                  ? json.path("sql").asText()
-                  : new String(json.path("command").binaryValue(), StandardCharsets.UTF_8));
+              call.sql() != null ? call.sql() : new String(call.command(), StandardCharsets.UTF_8));
       boolean readsPredecessor = false;
-      for (JsonNode view : json.path("fingerprint").path("views")) {
-        text.append(' ').append(view.asText());
-        readsPredecessor |= view.asText().equalsIgnoreCase(name);
+      for (String view :
+          call.fingerprint() == null ? List.<String>of() : call.fingerprint().views()) {
+        text.append(' ').append(view);
+        readsPredecessor |= view.equalsIgnoreCase(name);
       }
       return new SessionLog.Call(text.toString().toLowerCase(Locale.ROOT), readsPredecessor);
     } catch (IOException error) {
@@ -230,12 +228,12 @@ final class SessionCalls {
         "files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
   }
 
-  private void note(String kind, String name, ObjectNode call) {
+  private void note(String kind, String name, RecordedCall call) {
     noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
   }
 
   /** The call that has created the object. Null if there was none. */
-  ObjectNode take(String kind, String name) {
+  RecordedCall take(String kind, String name) {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
@@ -254,13 +252,13 @@ final class SessionCalls {
   }
 
   /** Makes a call again. */
-  void repeat(JsonNode json) throws Exception {
+  void repeat(RecordedCall recorded) throws Exception {
     SparkSession session = holder.session();
-    if (json.has("sql")) {
-      session.sql(json.path("sql").asText());
+    if (recorded.sql() != null) {
+      session.sql(recorded.sql());
       return;
     }
-    Command command = Command.parseFrom(json.path("command").binaryValue());
+    Command command = Command.parseFrom(recorded.command());
     SparkConnectPlanner planner = new SparkConnectPlanner(holder, Option.empty());
     if (command.hasCreateDataframeView()) {
       CreateDataFrameViewCommand view = command.getCreateDataframeView();

@@ -10,6 +10,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.stream.Stream;
+import org.libra.spark.protocol.Json;
 
 /**
  * What has changed a session since it was opened, in order. Applied to a new session, it gives an
@@ -80,7 +81,7 @@ final class SessionLog {
 
   /** Notes why something cannot be restored; null if it can, or no longer exists. */
   void setLoss(String what, String why) {
-    String value = why == null ? "" : SessionObjects.json(why);
+    String value = why == null ? "" : Json.write(why);
     Stream<Entry> known =
         entries.stream().filter(entry -> entry.kind.equals(LOST) && entry.name.equals(what));
     if (!known.reduce((first, next) -> next).map(Entry::value).orElse("").equals(value)) {

@@ -1,15 +1,8 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Base64;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -45,6 +38,9 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.SessionPath;
+import org.libra.spark.protocol.Definitions;
+import org.libra.spark.protocol.Definitions.Fingerprint;
+import org.libra.spark.protocol.Json;
 import scala.Option;
 import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
@@ -54,7 +50,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * variables, schema and path.
  */
 final class SessionObjects {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   /** What Spark shows as the class of functions whose bodies are SQL. */
   private static final String SQL_FUNCTION = "sqlFunction.";
@@ -74,16 +69,14 @@ final class SessionObjects {
      * What {@link #compare} needs to tell whether a repeated call has created an equal object. Null
      * if it always does.
      */
-    JsonNode fingerprint() {
+    Fingerprint fingerprint() {
       if (identity instanceof TemporaryViewRelation view) {
         return ViewFingerprint.of(view.plan().get());
       }
       boolean isClass =
           identity instanceof ExpressionInfo function
               && function.getSource().equals(CLASS_FUNCTION);
-      return isClass
-          ? JSON.createObjectNode().put("class", ((ExpressionInfo) identity).getClassName())
-          : null;
+      return isClass ? Fingerprint.ofFunction(((ExpressionInfo) identity).getClassName()) : null;
     }
   }
 
@@ -109,14 +102,14 @@ final class SessionObjects {
       conf.settings()
           .forEach(
               (key, value) ->
-                  found.put(List.of("setting", key), new Found(value, () -> json(value))));
+                  found.put(List.of("setting", key), new Found(value, () -> Json.write(value))));
     }
     List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
     schema.addAll(Arrays.asList(catalogs().currentNamespace()));
-    found.put(List.of("schema", ""), new Found(schema, () -> json(schema)));
+    found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));
     List<List<?>> path = SessionPath.of(catalogs());
     if (path != null) {
-      found.put(List.of("path", ""), new Found(path, () -> json(path)));
+      found.put(List.of("path", ""), new Found(path, () -> Json.write(path)));
     }
     for (Map.Entry<String, VariableDefinition> variable : variables().entrySet()) {
       VariableDefinition definition = variable.getValue();
@@ -177,9 +170,9 @@ final class SessionObjects {
    *     has noted the call
    * @throws IllegalStateException if the objects differ
    */
-  void compare(String kind, String name, JsonNode fingerprint) {
+  void compare(String kind, String name, Fingerprint fingerprint) {
     if (!kind.equals("view")) {
-      if (fingerprint.isObject()
+      if (fingerprint != null
           && !fingerprint.equals(all().get(List.of(kind, name)).fingerprint())) {
         throw new IllegalStateException("it would have another class");
       }
@@ -189,11 +182,11 @@ final class SessionObjects {
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
     // That release has forgotten each view that was replaced by a view of itself. The call then
     // reads the table.
-    if (fingerprint.isMissingNode() && ViewFingerprint.readsTable(plan, name)) {
+    if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
     }
-    if (fingerprint.isObject() && !ViewFingerprint.matches(plan, fingerprint)) {
+    if (fingerprint != null && !ViewFingerprint.matches(plan, fingerprint)) {
       throw new IllegalStateException(
           "it could have other rows or columns, because what it reads has changed since it was"
               + " created");
@@ -204,21 +197,22 @@ final class SessionObjects {
   /** Creates or replaces an object. An empty definition removes it. */
   void put(String kind, String name, String definition) throws Exception {
     boolean isRemoval = definition.isEmpty();
-    JsonNode json = JSON.readTree(isRemoval ? "null" : definition);
+
     switch (kind) {
       case "setting" -> {
         if (isRemoval) {
           session.sessionState().conf().unsetConf(name);
         } else {
-          session.sessionState().conf().setConfString(name, json.asText());
+          session.sessionState().conf().setConfString(name, Json.read(definition, String.class));
         }
       }
       case "schema" -> {
-        List<String> names = List.of(JSON.convertValue(json, String[].class));
+        List<String> names = List.of(Json.read(definition, String[].class));
         catalogs().setCurrentCatalog(names.get(0));
         catalogs().setCurrentNamespace(names.subList(1, names.size()).toArray(String[]::new));
       }
-      case "path" -> SessionPath.set(catalogs(), json);
+      case "path" ->
+          SessionPath.set(catalogs(), isRemoval ? null : Json.read(definition, String[][].class));
       case "variable" -> {
         if (isRemoval) {
           catalogs()
@@ -227,7 +221,10 @@ final class SessionObjects {
         } else {
           catalogs()
               .tempVariableManager()
-              .create(CollectionConverters.asScala(List.of(name)).toSeq(), variable(json), true);
+              .create(
+                  CollectionConverters.asScala(List.of(name)).toSeq(),
+                  variable(Json.read(definition, Definitions.Variable.class)),
+                  true);
         }
       }
       case "function", "view" -> {
@@ -236,7 +233,7 @@ final class SessionObjects {
         } else if (kind.equals("function")) {
           register(name, definition);
         } else {
-          putView(name, view(name, json));
+          putView(name, view(name, Json.read(definition, Definitions.View.class)));
         }
       }
       default -> throw new IllegalArgumentException("unknown kind of object: " + kind);
@@ -270,37 +267,31 @@ final class SessionObjects {
     if (table.viewText().isEmpty() || view.plan().isDefined()) {
       return null;
     }
-    ObjectNode json = JSON.createObjectNode();
-    json.put("text", table.viewText().get());
-    json.put("schema", table.schema().json());
-    json.put("sparkVersion", table.createVersion());
-    json.put("collation", orNull(table.collation()));
-    json.put("comment", orNull(table.comment()));
-    json.set(
-        "properties",
-        JSON.valueToTree(new TreeMap<>(CollectionConverters.asJava(table.properties()))));
-    return json.toString();
+    return Json.write(
+        new Definitions.View(
+            table.viewText().get(),
+            table.schema().json(),
+            table.createVersion(),
+            orNull(table.collation()),
+            orNull(table.comment()),
+            new TreeMap<>(CollectionConverters.asJava(table.properties()))));
   }
 
   private static String orNull(Option<String> text) {
     return text.isDefined() ? text.get() : null;
   }
 
-  private static TemporaryViewRelation view(String name, JsonNode json) {
-    Map<String, String> properties = new HashMap<>();
-    json.path("properties")
-        .properties()
-        .forEach(it -> properties.put(it.getKey(), it.getValue().asText()));
+  private static TemporaryViewRelation view(String name, Definitions.View view) {
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new TableIdentifier(name, Option.empty()));
     fields.put("tableType", CatalogTableType.VIEW());
     fields.put("storage", CatalogStorageFormat.empty());
-    fields.put("schema", DataType.fromJson(json.path("schema").asText()));
-    fields.put("viewText", Option.apply(json.path("text").asText()));
-    fields.put("collation", Option.apply(json.path("collation").textValue()));
-    fields.put("comment", Option.apply(json.path("comment").textValue()));
-    fields.put("createVersion", json.path("sparkVersion").asText());
-    fields.put("properties", Map$.MODULE$.from(CollectionConverters.asScala(properties)));
+    fields.put("schema", DataType.fromJson(view.schema()));
+    fields.put("viewText", Option.apply(view.text()));
+    fields.put("collation", Option.apply(view.collation()));
+    fields.put("comment", Option.apply(view.comment()));
+    fields.put("createVersion", view.sparkVersion());
+    fields.put("properties", Map$.MODULE$.from(CollectionConverters.asScala(view.properties())));
     return new TemporaryViewRelation(CaseClass.create(CatalogTable.class, fields), Option.empty());
   }
 
@@ -351,32 +342,22 @@ final class SessionObjects {
     StructType row = new StructType().add("value", value.dataType());
     UnsafeRow bytes =
         UnsafeProjection.create(row).apply(new GenericInternalRow(new Object[] {value.value()}));
-    ArrayNode names = JSON.valueToTree(variable.identifier().namespace());
-    ObjectNode json = JSON.createObjectNode();
-    json.put("type", value.dataType().json());
-    json.put("default", variable.defaultValueSQL());
-    json.put("value", Base64.getEncoder().encodeToString(bytes.getBytes()));
-    json.putArray("name").addAll(names).add(variable.identifier().name());
-    return json.toString();
+    List<String> name = new ArrayList<>(List.of(variable.identifier().namespace()));
+    name.add(variable.identifier().name());
+    return Json.write(
+        new Definitions.Variable(
+            value.dataType().json(), variable.defaultValueSQL(), bytes.getBytes(), name));
   }
 
-  private static VariableDefinition variable(JsonNode json) throws IOException {
-    DataType type = DataType.fromJson(json.path("type").asText());
-    byte[] bytes = json.path("value").binaryValue();
+  private static VariableDefinition variable(Definitions.Variable variable) {
+    DataType type = DataType.fromJson(variable.type());
+    byte[] bytes = variable.value();
     UnsafeRow row = new UnsafeRow(1);
     row.pointTo(bytes, bytes.length);
     Literal value = new Literal(row.copy().get(0, type), type);
-    String[] names = JSON.convertValue(json.path("name"), String[].class);
+    String[] names = variable.name().toArray(String[]::new);
     Identifier identifier =
         Identifier.of(Arrays.copyOf(names, names.length - 1), names[names.length - 1]);
-    return new VariableDefinition(identifier, json.path("default").asText(), value);
-  }
-
-  static String json(Object value) {
-    try {
-      return JSON.writeValueAsString(value);
-    } catch (JsonProcessingException impossible) {
-      throw new IllegalStateException(impossible);
-    }
+    return new VariableDefinition(identifier, variable.defaultSql(), value);
   }
 }

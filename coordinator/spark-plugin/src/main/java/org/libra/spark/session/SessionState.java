@@ -1,20 +1,22 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.protocol.Definitions.RecordedCall;
+import org.libra.spark.protocol.Definitions.Upload;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionMessages;
+import org.libra.spark.protocol.SessionMessages.NotRestored;
 import org.libra.spark.session.SessionObjects.Found;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -22,7 +24,6 @@ import org.slf4j.LoggerFactory;
 /** The state of one session: a log of what makes it differ from a new one. */
 final class SessionState {
   private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   private final SessionHolder holder;
   private final SessionObjects objects;
@@ -32,7 +33,7 @@ final class SessionState {
   private SessionLog log = new SessionLog(0, List.of());
 
   /** The answer of {@link #restore}. {@code null} before it has run. */
-  private ArrayNode notRestored;
+  private List<NotRestored> notRestored;
 
   /** The objects that the log describes, or that a new session has too. */
   private Map<List<String>, Found> known = Map.of();
@@ -61,7 +62,7 @@ final class SessionState {
   }
 
   /** Like {@link #restore}, but a repeated call only returns the answer of the first one. */
-  synchronized ArrayNode restoreOnce(JsonNode request) {
+  synchronized List<NotRestored> restoreOnce(SessionMessages.Open request) {
     if (notRestored == null) {
       notRestored = restore(request);
     }
@@ -72,25 +73,22 @@ final class SessionState {
    * Applies the entries of another server's log, and continues that log. Returns what could not be
    * restored.
    */
-  private ArrayNode restore(JsonNode request) {
-    ArrayNode failed = JSON.createArrayNode();
+  private List<NotRestored> restore(SessionMessages.Open request) {
+    List<NotRestored> failed = new ArrayList<>();
     List<SessionLog.Entry> entries = new ArrayList<>();
-    for (JsonNode json : request.path("entries")) {
+    for (SessionMessages.Entry message : request.entries()) {
       try {
-        SessionLog.Entry entry = entry(json);
+        SessionLog.Entry entry = entry(message);
         if (entry.kind().equals(SessionLog.LOST)) {
-          failed
-              .addObject()
-              .put("what", entry.name())
-              .put("why", JSON.readTree(entry.value()).asText());
+          failed.add(new NotRestored(entry.name(), Json.read(entry.value(), String.class)));
           continue;
         }
-        if (entry.kind().equals(SessionUploads.KIND) && request.path("isClone").asBoolean()) {
-          uploads.share(JSON.readTree(entry.value()));
+        if (entry.kind().equals(SessionUploads.KIND) && request.isClone()) {
+          uploads.share(Json.read(entry.value(), Upload.class));
         }
         entries.add(entry);
       } catch (IOException | GeneralSecurityException error) {
-        fail(json.path("kind").asText() + " " + json.path("name").asText(), error, failed);
+        fail(message.kind() + " " + message.name(), error, failed);
       }
     }
     // By kind and name: why the last entry of an object has failed.
@@ -98,11 +96,10 @@ final class SessionState {
     if (!entries.isEmpty()) {
       // Spark has copied the views and functions of a clone. A repeated call would read these
       // copies.
-      Set<List<String>> copied =
-          request.path("isClone").asBoolean() ? objects.all().keySet() : Set.of();
+      Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
-      CurrentUserContext.CURRENT_USER().set(request.path("actAs").asText());
+      CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.actAs(), ""));
       Caller.set(Caller.RESTORER);
       try {
         holder.withSession(
@@ -115,7 +112,7 @@ final class SessionState {
         CurrentUserContext.CURRENT_USER().remove();
       }
     }
-    log = new SessionLog(request.path("last").asLong(), entries);
+    log = new SessionLog(request.last(), entries);
     errors.forEach(
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
@@ -143,7 +140,7 @@ final class SessionState {
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     try {
       if (entry.kind().equals(SessionUploads.KIND)) {
-        uploads.restore(entry.name(), JSON.readTree(entry.value()));
+        uploads.restore(entry.name(), Json.read(entry.value(), Upload.class));
       } else if (entry.call() == null || entry.value().isEmpty()) {
         objects.put(entry.kind(), entry.name(), entry.value());
       } else {
@@ -160,25 +157,24 @@ final class SessionState {
   }
 
   private void repeat(SessionLog.Entry entry) throws Exception {
-    JsonNode call = JSON.readTree(entry.value());
-    JsonNode fingerprint = call.path("fingerprint");
+    RecordedCall call = Json.read(entry.value(), RecordedCall.class);
     // The log may have an earlier object of this name for other calls, and not its removal.
-    if (call.has("sql") || (fingerprint.isObject() && !entry.call().readsPredecessor())) {
+    if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }
     calls.repeat(call);
-    objects.compare(entry.kind(), entry.name(), fingerprint);
+    objects.compare(entry.kind(), entry.name(), call.fingerprint());
   }
 
-  private static void fail(String what, Exception error, ArrayNode failed) {
+  private static void fail(String what, Exception error, List<NotRestored> failed) {
     LOG.warn("cannot restore {}", what, error);
-    failed.addObject().put("what", what).put("why", String.valueOf(error.getMessage()));
+    failed.add(new NotRestored(what, String.valueOf(error.getMessage())));
   }
 
   /**
    * Adds to the log what has changed. Returns the part of the log after the entry {@code since}.
    */
-  synchronized ObjectNode changes(long since) {
+  synchronized SessionMessages.Changes changes(long since) {
     uploads.save(log);
     Map<List<String>, Found> present = objects.all();
     Map<List<String>, Found> before = known;
@@ -194,22 +190,21 @@ final class SessionState {
         });
     calls.addLosses(log);
     known = present;
-    ObjectNode answer = JSON.createObjectNode().put("last", log.last());
-    ArrayNode kept = answer.putArray("kept");
-    ArrayNode added = answer.putArray("entries");
+    List<Long> kept = new ArrayList<>();
+    List<SessionMessages.Entry> added = new ArrayList<>();
     for (SessionLog.Entry entry : log.entries()) {
       if (entry.number() <= since) {
         kept.add(entry.number());
       } else {
-        added.add(json(entry));
+        added.add(message(entry));
       }
     }
-    return answer;
+    return new SessionMessages.Changes(log.last(), kept, added);
   }
 
   private void describe(String kind, String name, Found found) {
     String definition = found.definition().get();
-    ObjectNode call = calls.take(kind, name);
+    RecordedCall call = calls.take(kind, name);
     if (definition == null && call == null) {
       // An earlier object of this name must not come back.
       remove(kind, name, "only Spark has its definition");
@@ -218,7 +213,7 @@ final class SessionState {
     SessionLog.Call dependencies = null;
     if (definition == null) {
       try {
-        definition = call.set("fingerprint", found.fingerprint()).toString();
+        definition = Json.write(new RecordedCall(call.sql(), call.command(), found.fingerprint()));
       } catch (RuntimeException error) {
         LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
         remove(kind, name, "another server could not tell whether it has the same one");
@@ -238,31 +233,23 @@ final class SessionState {
     log.setLoss(kind + " " + name, loss);
   }
 
-  private ObjectNode json(SessionLog.Entry entry) {
-    ObjectNode json = JSON.createObjectNode().put("number", entry.number());
+  private SessionMessages.Entry message(SessionLog.Entry entry) {
     try {
-      String value = secrets.hide(entry);
-      json.put("kind", entry.kind()).put("name", entry.name()).put("value", value);
-      return json.put("call", entry.call() != null);
+      return new SessionMessages.Entry(
+          entry.number(), entry.kind(), entry.name(), secrets.hide(entry), entry.call() != null);
     } catch (IOException | GeneralSecurityException error) {
       LOG.warn("cannot encrypt {}", entry.object(), error);
       String reason =
-          SessionObjects.json(
-              "it may contain a secret, and the key for it cannot be stored: "
-                  + error.getMessage());
-      return json.put("kind", SessionLog.LOST)
-          .put("name", entry.object())
-          .put("value", reason)
-          .put("call", false);
+          "it may contain a secret, and the key for it cannot be stored: " + error.getMessage();
+      return new SessionMessages.Entry(
+          entry.number(), SessionLog.LOST, entry.object(), Json.write(reason), false);
     }
   }
 
-  private SessionLog.Entry entry(JsonNode json) throws IOException, GeneralSecurityException {
-    String value = secrets.reveal(json.path("value").asText());
-    String name = json.path("name").asText();
-    SessionLog.Call call =
-        json.path("call").asBoolean() ? SessionCalls.dependencies(name, value) : null;
-    return new SessionLog.Entry(
-        json.path("number").asLong(), json.path("kind").asText(), name, value, call);
+  private SessionLog.Entry entry(SessionMessages.Entry message)
+      throws IOException, GeneralSecurityException {
+    String value = secrets.reveal(message.value());
+    SessionLog.Call call = message.call() ? SessionCalls.dependencies(message.name(), value) : null;
+    return new SessionLog.Entry(message.number(), message.kind(), message.name(), value, call);
   }
 }

@@ -1,6 +1,5 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
@@ -12,6 +11,8 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SessionStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionMessages;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -56,16 +57,14 @@ public final class SessionStates {
   }
 
   /**
-   * Begins to note what changes a session, and first restores what it was on another server. If
-   * Libra repeats the call, because it got no answer, nothing is restored again.
+   * Restores the state that a session had on another server, and records its changes from then on.
+   * If Libra repeats the call because it got no answer, nothing is restored again.
    *
-   * @param request {@code user}, {@code session}, {@code actAs}, {@code last}, and {@code entries}
-   *     as in the answer of {@link #changes}
-   * @return the objects that could not be restored, each with the reason. Empty if there is no such
-   *     session; {@code null} if its state cannot be noted
+   * @return a JSON list of the objects that could not be restored. An empty text means that there
+   *     is no such session. JSON's null means that the session's state cannot be recorded
    */
-  public static String open(JsonNode request) {
-    SessionHolder holder = holder(request.path("user").asText(), request.path("session").asText());
+  public static String open(SessionMessages.Open request) {
+    SessionHolder holder = holder(request.user(), request.session());
     if (holder == null) {
       return "";
     }
@@ -74,7 +73,7 @@ public final class SessionStates {
         .removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
     HANDED_OVER.keySet().retainAll(STATES.values());
     try {
-      return STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request).toString();
+      return Json.write(STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
     } catch (RuntimeException error) {
       STATES.remove(holder);
       LOG.error("the state of a session is not kept", error);
@@ -83,23 +82,22 @@ public final class SessionStates {
   }
 
   /**
-   * If {@code handOver} is true, the session moves to another server: this one refuses further
-   * calls. If it is false, the move has failed.
+   * Tells what has changed in a session. If the session starts to move to another server, this
+   * server refuses its calls from now on.
    *
-   * <p>What has changed after the entry {@code since}: the new entries, the numbers of the older
-   * ones that still count, and the number of the last change.
+   * @return {@link SessionMessages.Changes} as JSON; an empty text if there is no such session
    */
-  public static String changes(JsonNode request) {
-    SessionState state = state(request.path("user").asText(), request.path("session").asText());
+  public static String changes(SessionMessages.ChangesRequest request) {
+    SessionState state = state(request.user(), request.session());
     if (state == null) {
       return "";
     }
-    if (request.path("handOver").asBoolean()) {
+    if (Boolean.TRUE.equals(request.handOver())) {
       HANDED_OVER.put(state, System.nanoTime());
-    } else if (request.hasNonNull("handOver")) {
+    } else if (request.handOver() != null) {
       HANDED_OVER.remove(state);
     }
-    return state.changes(request.path("since").asLong()).toString();
+    return Json.write(state.changes(request.since()));
   }
 
   /**

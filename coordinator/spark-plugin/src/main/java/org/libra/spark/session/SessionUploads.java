@@ -1,8 +1,5 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
@@ -12,7 +9,6 @@ import java.nio.file.StandardCopyOption;
 import java.security.GeneralSecurityException;
 import java.security.SecureRandom;
 import java.util.ArrayList;
-import java.util.Base64;
 import java.util.List;
 import java.util.Set;
 import java.util.UUID;
@@ -32,6 +28,8 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.storage.BlockData;
 import org.apache.spark.storage.BlockManager;
 import org.apache.spark.storage.CacheId;
+import org.libra.spark.protocol.Definitions.Upload;
+import org.libra.spark.protocol.Json;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -45,7 +43,6 @@ import scala.Option;
 final class SessionUploads {
   static final String KIND = "upload";
   private static final Logger LOG = LoggerFactory.getLogger(SessionUploads.class);
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final String FOLDER = "uploads";
 
   /** How the names of rows begin. */
@@ -98,8 +95,8 @@ final class SessionUploads {
 
   private void checkRoom(SessionLog log, long bytes) throws IOException {
     long ofSession = bytes;
-    for (JsonNode upload : uploads(log)) {
-      ofSession += upload.path("bytes").asLong();
+    for (Upload upload : uploads(log)) {
+      ofSession += upload.bytes();
     }
     checkLimit(ofSession, SESSION_LIMIT, "1g");
     Path all = folder.path(FOLDER);
@@ -117,11 +114,11 @@ final class SessionUploads {
     }
   }
 
-  private static List<JsonNode> uploads(SessionLog log) throws IOException {
-    List<JsonNode> uploads = new ArrayList<>();
+  private static List<Upload> uploads(SessionLog log) throws IOException {
+    List<Upload> uploads = new ArrayList<>();
     for (SessionLog.Entry entry : log.entries()) {
       if (entry.kind().equals(KIND)) {
-        uploads.add(JSON.readTree(entry.value()));
+        uploads.add(Json.read(entry.value(), Upload.class));
       }
     }
     return uploads;
@@ -150,14 +147,11 @@ final class SessionUploads {
     byte[] key = new byte[KEY_BYTES];
     new SecureRandom().nextBytes(key);
     Path file = new Path(folder.path(FOLDER), UUID.randomUUID().toString());
-    ObjectNode json = JSON.createObjectNode();
+
     try (OutputStream out =
         new CipherOutputStream(folder.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
-      json.put("bytes", data.transferTo(out));
+      return Json.write(new Upload(data.transferTo(out), file.toString(), key));
     }
-    json.put("file", file.toString());
-    json.put("key", Base64.getEncoder().encodeToString(key));
-    return json.toString();
   }
 
   /** Each key encrypts only one file, so the counter can always begin with 0. */
@@ -168,9 +162,9 @@ final class SessionUploads {
   }
 
   /** Uploads a file again, as the client did. */
-  void restore(String name, JsonNode upload) throws IOException, GeneralSecurityException {
-    Path file = new Path(upload.path("file").asText());
-    Cipher cipher = cipher(Cipher.DECRYPT_MODE, upload.path("key").binaryValue());
+  void restore(String name, Upload upload) throws IOException, GeneralSecurityException {
+    Path file = new Path(upload.file());
+    Cipher cipher = cipher(Cipher.DECRYPT_MODE, upload.key());
     java.nio.file.Path copy = Files.createTempFile("upload", "");
     try (InputStream data = new CipherInputStream(folder.files(file).open(file), cipher)) {
       Files.copy(data, copy, StandardCopyOption.REPLACE_EXISTING);
@@ -187,16 +181,16 @@ final class SessionUploads {
    * Adds a clone's reference to an upload, because the session that it was cloned from has the same
    * file.
    */
-  void share(JsonNode upload) throws IOException {
-    Path reference = new Path(upload.path("file").asText() + SHARED, UUID.randomUUID().toString());
+  void share(Upload upload) throws IOException {
+    Path reference = new Path(upload.file() + SHARED, UUID.randomUUID().toString());
     folder.files(reference).create(reference).close();
   }
 
   /** Deletes the files of a session that has ended, unless another session needs them. */
   void delete(SessionLog log) {
     try {
-      for (JsonNode upload : uploads(log)) {
-        release(new Path(upload.path("file").asText()));
+      for (Upload upload : uploads(log)) {
+        release(new Path(upload.file()));
       }
     } catch (IOException error) {
       LOG.warn("cannot delete the uploads of a session", error);

@@ -1,9 +1,5 @@
 package org.libra.spark.session;
 
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.google.common.hash.Hasher;
 import com.google.common.hash.Hashing;
 import java.nio.charset.StandardCharsets;
@@ -19,7 +15,6 @@ import java.util.SortedSet;
 import java.util.TreeSet;
 import java.util.function.LongUnaryOperator;
 import org.apache.spark.api.python.PythonFunction;
-import org.apache.spark.package$;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.analysis.NamedRelation;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
@@ -42,6 +37,8 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.ObjectType;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.protocol.Definitions.Fingerprint;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -100,39 +97,38 @@ final class ViewFingerprint {
 
   private ViewFingerprint() {}
 
-  /**
-   * The fingerprint of a view's plan. Its field {@code views} lists the temporary views that the
-   * plan reads.
-   */
-  static ObjectNode of(LogicalPlan plan) {
+  /** Returns the fingerprint of a view's plan. */
+  static Fingerprint of(LogicalPlan plan) {
     ViewFingerprint found = new ViewFingerprint();
     String columns = columns(plan);
     found.add(columns);
     found.addPlan(plan, true);
-    ObjectNode json = JsonNodeFactory.instance.objectNode();
-    json.put("spark", package$.MODULE$.SPARK_VERSION());
-    json.put("plan", found.hash.hash().toString());
-    json.put(
-        "outline",
+    String outline =
         Hashing.sha256()
             .hashString(columns + found.tables + found.views, StandardCharsets.UTF_8)
-            .toString());
-    found.views.forEach(json.putArray("views")::add);
-    ArrayNode seeds = json.putArray("seeds");
+            .toString();
+    List<Long> seeds = new ArrayList<>();
     mapSeeds(
         plan,
         seed -> {
           seeds.add(seed);
           return seed;
         });
-    return json;
+    return new Fingerprint(
+        SparkVersion.running(),
+        found.hash.hash().toString(),
+        outline,
+        List.copyOf(found.views),
+        seeds,
+        null);
   }
 
   /** Whether the plan has this fingerprint. */
-  static boolean matches(LogicalPlan plan, JsonNode fingerprint) {
-    ObjectNode own = of(plan);
-    String part = own.path("spark").equals(fingerprint.path("spark")) ? "plan" : "outline";
-    return own.path(part).equals(fingerprint.path(part));
+  static boolean matches(LogicalPlan plan, Fingerprint other) {
+    Fingerprint own = of(plan);
+    return own.spark().equals(other.spark())
+        ? own.plan().equals(other.plan())
+        : own.outline().equals(other.outline());
   }
 
   /** Whether the plan reads a table of this name, in any schema. */
@@ -147,9 +143,12 @@ final class ViewFingerprint {
    * The plan with the seeds of the lost view, so that {@code rand()} and {@code uuid()} give the
    * same values.
    */
-  static LogicalPlan withSeeds(LogicalPlan plan, JsonNode fingerprint) {
-    Iterator<JsonNode> seeds = fingerprint.path("seeds").iterator();
-    return mapSeeds(plan, seed -> seeds.hasNext() ? seeds.next().asLong() : seed);
+  static LogicalPlan withSeeds(LogicalPlan plan, Fingerprint fingerprint) {
+    if (fingerprint == null) {
+      return plan;
+    }
+    Iterator<Long> seeds = fingerprint.seeds().iterator();
+    return mapSeeds(plan, seed -> seeds.hasNext() ? seeds.next() : seed);
   }
 
   private static LogicalPlan mapSeeds(LogicalPlan plan, LongUnaryOperator next) {

@@ -6,6 +6,7 @@ import java.net.URI;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -128,6 +129,14 @@ public final class LockedCommand implements ExternalCommandRunner {
             table.schema(),
             table.partitionColumnNames(),
             table.bucketSpec());
+  }
+
+  /**
+   * Returns the names of the locks in the order in which they are taken. An exclusive lock has the
+   * value true.
+   */
+  SortedMap<String, Boolean> neededLocks() {
+    return Collections.unmodifiableSortedMap(needed);
   }
 
   boolean changesNothing() {

@@ -1,8 +1,5 @@
 package org.libra.spark.usage;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -30,6 +27,8 @@ import org.libra.spark.common.Driver;
 import org.libra.spark.common.RecentEntries;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.OperationsReport;
 import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -40,7 +39,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>The lock of this class guards all operations.
  */
 public final class Operations extends SparkListener {
-  private static final ObjectMapper JSON = new ObjectMapper();
   private static final int MAX_OPERATIONS = 100_000;
 
   /** Maximum number of missing rights that are noted of each operation. */
@@ -178,30 +176,27 @@ public final class Operations extends SparkListener {
     change(operation, it -> it.noteMissing(needs));
   }
 
-  /** The rights that requests have lacked since the last call, as JSON. */
-  public static synchronized String takeMissing() {
-    ArrayNode rights = JSON.createArrayNode();
-    MISSING.keySet().forEach(need -> need.write(rights.addObject()));
+  /** Returns the rights that requests have lacked since the last call. */
+  public static synchronized List<GrantMessages.Grant> takeMissing() {
+    List<GrantMessages.Grant> rights =
+        MISSING.keySet().stream().map(RequiredRight::toMessage).toList();
     MISSING.clear();
-    return rights.toString();
+    return rights;
   }
 
   /**
-   * The operations that have changed after a call that had {@code next: since} in its answer, as
-   * JSON.
+   * Reports the operations that have changed since an earlier report.
    *
-   * @param since 0 for all
+   * @param since the {@code next} of that report; 0 for all operations
    */
-  public static String changedSince(long since, SparkContext context) {
-    Map<String, Integer> tasks = new HashMap<>();
-    countTasks(context.taskScheduler().rootPool(), tasks);
-    return changedSince(since, tasks).toString();
+  public static OperationsReport changedSince(long since, SparkContext context) {
+    return changedSince(since, runningTasks(context));
   }
 
   /**
    * @param tasks the number of running tasks of each operation that has some
    */
-  static synchronized ObjectNode changedSince(long since, Map<String, Integer> tasks) {
+  static synchronized OperationsReport changedSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
     // A higher number comes from an earlier process.
     long first = since > changes ? 0 : since;
@@ -211,28 +206,25 @@ public final class Operations extends SparkListener {
         operation = operation.older) {
       changed.add(operation);
     }
-    ObjectNode answer = JSON.createObjectNode().put("next", changes);
-    ObjectNode operations = answer.putObject("operations");
+    long next = changes;
+    Map<String, OperationsReport.Operation> operations = new HashMap<>();
     for (Operation operation : changed) {
       int before = operation.runningTasks;
-      operation.write(tasks.getOrDefault(operation.id, 0), operations);
+      operations.put(operation.id, operation.report(tasks.getOrDefault(operation.id, 0)));
       if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
         // Its numbers change without events. So it is in the next answer too, for each node that
         // asks.
         operation.becomeNewest();
       }
     }
-    return answer;
+    return new OperationsReport(next, operations);
   }
 
-  /**
-   * The number of tasks that run now, by operation, as JSON. Cancelled tasks count until they have
-   * ended.
-   */
-  public static String runningTasks(SparkContext context) {
+  /** Counts the running tasks of each operation. Cancelled tasks count until they have ended. */
+  public static Map<String, Integer> runningTasks(SparkContext context) {
     Map<String, Integer> tasks = new HashMap<>();
     countTasks(context.taskScheduler().rootPool(), tasks);
-    return JSON.valueToTree(tasks).toString();
+    return tasks;
   }
 
   /**
@@ -331,7 +323,7 @@ public final class Operations extends SparkListener {
       }
     }
 
-    void write(int tasks, ObjectNode operations) {
+    OperationsReport.Operation report(int tasks) {
       runningTasks = tasks;
       if (tasks == 0) {
         // Their ends may have been lost.
@@ -344,16 +336,19 @@ public final class Operations extends SparkListener {
         usage.add(task.usage());
         usage.coreMs += TimeUnit.NANOSECONDS.toMillis(now - task.startedAt());
       }
-      ObjectNode operation = operations.putObject(id);
-      operation.put("runningTasks", runningTasks);
-      usage.write(operation);
-      reads.forEach(operation.putArray("reads")::add);
-      writes.forEach(operation.putArray("writes")::add);
-      ArrayNode rights = operation.putArray("missingRights");
-      missing.forEach(need -> need.write(rights.addObject()));
-      if (wait != null) {
-        wait.write(operation);
-      }
+      return new OperationsReport.Operation(
+          runningTasks,
+          usage.coreMs,
+          usage.readBytes,
+          usage.writtenBytes,
+          usage.shuffleBytes,
+          usage.spillBytes,
+          usage.tasks,
+          usage.failedTasks,
+          wait == null ? null : wait.report(),
+          List.copyOf(reads),
+          List.copyOf(writes),
+          missing.stream().map(RequiredRight::toMessage).toList());
     }
   }
 
@@ -369,15 +364,14 @@ public final class Operations extends SparkListener {
       this.others = others;
     }
 
-    private void write(ObjectNode operation) {
+    /** Returns null if the operation gets the lock at once, and so waits for nobody. */
+    private OperationsReport.LockWait report() {
       Collection<String> ids = others.get();
-      // Whoever gets the table at once waits for nobody.
       if (ids.isEmpty()) {
-        return;
+        return null;
       }
-      ObjectNode waitsFor = operation.putObject("waitsFor").put("table", table);
-      ArrayNode operations = waitsFor.putArray("operations");
-      ids.stream().filter(other -> !other.isEmpty() && !other.equals(id)).forEach(operations::add);
+      return new OperationsReport.LockWait(
+          table, ids.stream().filter(other -> !other.isEmpty() && !other.equals(id)).toList());
     }
 
     @Override

@@ -1,13 +1,12 @@
 package org.libra.spark.usage;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
+import java.util.Objects;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Supplier;
@@ -33,6 +32,10 @@ import org.apache.spark.status.api.v1.TaskData;
 import org.apache.spark.status.api.v1.TaskMetrics;
 import org.apache.spark.status.api.v1.TaskStatus;
 import org.libra.spark.common.RecentEntries;
+import org.libra.spark.protocol.ProfileReport;
+import org.libra.spark.protocol.ProfileReport.Operator;
+import org.libra.spark.protocol.ProfileReport.Stage;
+import org.libra.spark.protocol.ProfileReport.Task;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -45,7 +48,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * plan has metrics of its own.
  */
 public final class Profiles extends SparkListener {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   /** Spark itself keeps 1,000 plans and 1,000 stages, unless it is set otherwise. */
   private static final int MAX_KEPT = 5_000;
@@ -101,10 +103,9 @@ public final class Profiles extends SparkListener {
     return new TreeSet<>((Set) CollectionConverters.asJava(stage.accumulables()).keySet());
   }
 
-  /** The plans and stages of an operation, as JSON. Without plans if Spark no longer has them. */
-  public static String of(String operation, SparkContext context) {
-    ObjectNode answer = JSON.createObjectNode();
-    ArrayNode plans = answer.putArray("plans");
+  /** Returns the plans and stages of an operation, as far as Spark still has them. */
+  public static ProfileReport of(String operation, SparkContext context) {
+    List<List<Operator>> plans = new ArrayList<>();
     Set<Integer> stages = new TreeSet<>();
     for (long id : PLANS.getOrDefault(operation, Set.of())) {
       SQLAppStatusStore store = SparkSession.getDefaultSession().get().sharedState().statusStore();
@@ -118,12 +119,15 @@ public final class Profiles extends SparkListener {
             stagesOfMetrics.computeIfAbsent(metric, key -> new TreeSet<>()).add((Integer) stage);
           }
         }
-        writePlan(store.planGraph(id), values(store, id), stagesOfMetrics, plans.addArray());
+        plans.add(operators(store.planGraph(id), values(store, id), stagesOfMetrics));
       }
     }
-    ArrayNode written = answer.putArray("stages");
-    stages.forEach(stage -> writeStage(stage, context.statusStore(), written));
-    return answer.toString();
+    return new ProfileReport(
+        plans,
+        stages.stream()
+            .map(id -> stage(id, context.statusStore()))
+            .filter(Objects::nonNull)
+            .toList());
   }
 
   /** The values of all metrics of a plan, as Spark shows them. */
@@ -132,27 +136,35 @@ public final class Profiles extends SparkListener {
     return (Map) CollectionConverters.asJava(store.executionMetrics(id));
   }
 
-  private static void writePlan(
-      SparkPlanGraph plan,
-      Map<Long, String> values,
-      Map<Long, Set<Integer>> stages,
-      ArrayNode shown) {
-    Map<Long, ArrayNode> inputs = new HashMap<>();
+  private static List<Operator> operators(
+      SparkPlanGraph plan, Map<Long, String> values, Map<Long, Set<Integer>> stages) {
+    Map<Long, List<Long>> inputs = new HashMap<>();
+    for (SparkPlanGraphEdge edge : CollectionConverters.asJava(plan.edges())) {
+      inputs.computeIfAbsent(edge.toId(), id -> new ArrayList<>()).add(edge.fromId());
+    }
+    List<Operator> operators = new ArrayList<>();
     for (SparkPlanGraphNode node : CollectionConverters.asJava(plan.nodes())) {
-      if (node instanceof SparkPlanGraphCluster) {
-        // Generated code that computes several operators at once.
-        Set<Integer> ofAll = stagesOf(node, stages);
-        for (SparkPlanGraphNode inner :
-            CollectionConverters.asJava(((SparkPlanGraphCluster) node).nodes())) {
-          inputs.put(inner.id(), writeOperator(inner, values, ofAll, stages, shown.addObject()));
-        }
-      } else {
-        inputs.put(node.id(), writeOperator(node, values, Set.of(), stages, shown.addObject()));
+      // A cluster is generated code that computes several operators at once, in the same stages.
+      List<SparkPlanGraphNode> members =
+          node instanceof SparkPlanGraphCluster cluster
+              ? CollectionConverters.asJava(cluster.nodes())
+              : List.of(node);
+      for (SparkPlanGraphNode member : members) {
+        Set<Integer> own = stagesOf(member, stages);
+        own.addAll(stagesOf(node, stages));
+        String description =
+            member.desc().substring(0, Math.min(MAX_DESCRIPTION, member.desc().length()));
+        operators.add(
+            new Operator(
+                member.id(),
+                member.name(),
+                description,
+                rows(member, values),
+                List.copyOf(own),
+                inputs.getOrDefault(member.id(), List.of())));
       }
     }
-    for (SparkPlanGraphEdge edge : CollectionConverters.asJava(plan.edges())) {
-      inputs.get(edge.toId()).add(edge.fromId());
-    }
+    return operators;
   }
 
   private static Set<Integer> stagesOf(SparkPlanGraphNode node, Map<Long, Set<Integer>> stages) {
@@ -163,84 +175,75 @@ public final class Profiles extends SparkListener {
     return found;
   }
 
-  /** Returns the list for the ids of the operators from which this one gets its rows. */
-  private static ArrayNode writeOperator(
-      SparkPlanGraphNode node,
-      Map<Long, String> values,
-      Set<Integer> ofCluster,
-      Map<Long, Set<Integer>> stages,
-      ObjectNode shown) {
-    String description = node.desc();
-    shown.put("id", node.id());
-    shown.put("name", node.name());
-    shown.put(
-        "description", description.substring(0, Math.min(MAX_DESCRIPTION, description.length())));
+  /** Returns how many rows the operator has returned; null if Spark does not count them. */
+  private static Long rows(SparkPlanGraphNode node, Map<Long, String> values) {
+    Long rows = null;
     for (SQLPlanMetric metric : CollectionConverters.asJava(node.metrics())) {
       String value = values.get(metric.accumulatorId());
       if (metric.name().equals(ROWS) && value != null) {
-        // Spark writes it as 1,234.
-        shown.put("rows", Long.parseLong(value.replace(",", "")));
+        // Spark formats the number with commas, as in 1,234.
+        rows = Long.parseLong(value.replace(",", ""));
       }
     }
-    Set<Integer> own = stagesOf(node, stages);
-    own.addAll(ofCluster);
-    own.forEach(shown.putArray("stages")::add);
-    return shown.putArray("inputs");
+    return rows;
   }
 
-  private static void writeStage(int id, AppStatusStore store, ArrayNode shown) {
+  /** Returns null if the stage was skipped, has not begun, or is no longer known to Spark. */
+  private static Stage stage(int id, AppStatusStore store) {
     StageData stage;
     try {
       stage = store.lastStageAttempt(id);
     } catch (NoSuchElementException forgotten) {
-      return;
+      return null;
     }
     if (stage.submissionTime().isEmpty()) {
-      // It was skipped, or has not begun.
-      return;
+      return null;
     }
     long now = System.currentTimeMillis();
     long end = timeOf(stage.completionTime(), now);
     long begin = timeOf(stage.firstTaskLaunchedTime(), end);
-    ObjectNode written = shown.addObject();
-    written.put("stageId", id);
-    written.put("waitMs", Math.max(0, begin - timeOf(stage.submissionTime(), begin)));
-    written.put("timeMs", Math.max(0, end - begin));
-    written.put("tasks", stage.numTasks());
-    written.put("spillBytes", stage.diskBytesSpilled());
     int begun = stage.numCompleteTasks() + stage.numActiveTasks();
-    writeTask("longestTask", 0, stage, store, now, written);
-    writeTask("typicalTask", begun / 2, stage, store, now, written);
+    return new Stage(
+        id,
+        Math.max(0, begin - timeOf(stage.submissionTime(), begin)),
+        Math.max(0, end - begin),
+        stage.numTasks(),
+        stage.diskBytesSpilled(),
+        task(0, stage, store, now),
+        task(begun / 2, stage, store, now));
   }
 
   private static long timeOf(Option<Date> date, long otherwise) {
     return date.isDefined() ? date.get().getTime() : otherwise;
   }
 
-  /** Writes a task that runs or has succeeded. {@code place} 0 is the one that takes longest. */
-  private static void writeTask(
-      String name, int place, StageData stage, AppStatusStore store, long now, ObjectNode shown) {
+  /**
+   * Returns the running or successful task with this rank, or null. Rank 0 is the task that takes
+   * longest.
+   */
+  private static Task task(int rank, StageData stage, AppStatusStore store, long now) {
     Option<String> byDuration = Option.apply(TaskIndexNames.DURATION());
     List<TaskStatus> statuses = List.of(TaskStatus.RUNNING, TaskStatus.SUCCESS);
-    for (TaskData task :
+    List<TaskData> found =
         CollectionConverters.asJava(
             store.taskList(
-                stage.stageId(), stage.attemptId(), place, 1, byDuration, false, statuses))) {
-      ObjectNode written = shown.putObject(name);
-      boolean runs = task.status().equals(TaskStatus.RUNNING.toString());
-      long duration = task.duration().isDefined() ? (Long) task.duration().get() : 0;
-      written.put("timeMs", runs ? now - task.launchTime().getTime() : duration);
-      if (task.taskMetrics().isDefined()) {
-        TaskMetrics metrics = task.taskMetrics().get();
-        written.put(
-            "rows",
-            metrics.inputMetrics().recordsRead() + metrics.shuffleReadMetrics().recordsRead());
-        written.put(
-            "bytes",
-            metrics.inputMetrics().bytesRead()
-                + metrics.shuffleReadMetrics().localBytesRead()
-                + metrics.shuffleReadMetrics().remoteBytesRead());
-      }
+                stage.stageId(), stage.attemptId(), rank, 1, byDuration, false, statuses));
+    if (found.isEmpty()) {
+      return null;
     }
+    TaskData task = found.get(0);
+    boolean runs = task.status().equals(TaskStatus.RUNNING.toString());
+    long duration = task.duration().isDefined() ? (Long) task.duration().get() : 0;
+    long timeMs = runs ? now - task.launchTime().getTime() : duration;
+    if (task.taskMetrics().isEmpty()) {
+      return new Task(timeMs, 0, 0);
+    }
+    TaskMetrics metrics = task.taskMetrics().get();
+    return new Task(
+        timeMs,
+        metrics.inputMetrics().recordsRead() + metrics.shuffleReadMetrics().recordsRead(),
+        metrics.inputMetrics().bytesRead()
+            + metrics.shuffleReadMetrics().localBytesRead()
+            + metrics.shuffleReadMetrics().remoteBytesRead());
   }
 }

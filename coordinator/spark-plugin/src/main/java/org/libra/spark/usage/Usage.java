@@ -1,19 +1,19 @@
 package org.libra.spark.usage;
 
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.spark.executor.TaskMetrics;
 import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.libra.spark.protocol.BatchMessages;
 
 /** What tasks have consumed. Not safe for several threads. */
 public final class Usage {
   long coreMs;
-  private long readBytes;
-  private long writtenBytes;
-  private long shuffleBytes;
-  private long spillBytes;
-  private long tasks;
-  private long failedTasks;
+  long readBytes;
+  long writtenBytes;
+  long shuffleBytes;
+  long spillBytes;
+  long tasks;
+  long failedTasks;
 
   /** Of a task that has ended. */
   public static Usage of(SparkListenerTaskEnd event, int coresPerTask) {
@@ -58,13 +58,9 @@ public final class Usage {
     failedTasks += other.failedTasks;
   }
 
-  public void write(ObjectNode json) {
-    json.put("coreMs", coreMs);
-    json.put("readBytes", readBytes);
-    json.put("writtenBytes", writtenBytes);
-    json.put("shuffleBytes", shuffleBytes);
-    json.put("spillBytes", spillBytes);
-    json.put("tasks", tasks);
-    json.put("failedTasks", failedTasks);
+  /** Returns these totals for the report of a batch. */
+  public BatchMessages.Totals toBatchTotals() {
+    return new BatchMessages.Totals(
+        coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks);
   }
 }

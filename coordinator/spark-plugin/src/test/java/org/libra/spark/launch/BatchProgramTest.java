@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -86,7 +85,7 @@ final class BatchProgramTest {
 
   @Test
   void onlyTheOwnerCanReadTheSettings() throws IOException {
-    Path conf = BatchProgram.conf(folder, new ObjectMapper().readTree("{\"spark.a\": \"b = c\"}"));
+    Path conf = BatchProgram.conf(folder, Map.of("spark.a", "b = c"));
     assertEquals(
         "rw-------",
         java.nio.file.attribute.PosixFilePermissions.toString(Files.getPosixFilePermissions(conf)));

@@ -3,51 +3,49 @@ package org.libra.spark.rights;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
+import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.protocol.GrantMessages;
 
 class GrantRequestTest {
-  private static final ObjectMapper JSON = new ObjectMapper();
 
   private static CompletableFuture<Void> send() {
     return CompletableFuture.runAsync(
         () -> {
           try {
-            GrantRequest.send(JSON.createObjectNode().put("user", "ana"));
+            GrantRequest.send(
+                new GrantMessages.Request("1", "ana", false, List.of(), List.of(), null));
           } catch (InterruptedException stopped) {
             throw new IllegalStateException(stopped);
           }
         });
   }
 
-  private static String next() {
-    String request = "";
+  private static GrantMessages.Request next() {
+    Optional<GrantMessages.Request> request = Optional.empty();
     while (request.isEmpty()) {
       request = GrantRequest.next();
     }
-    return request;
+    return request.get();
   }
 
   @Test
   void aRequestIsRepeatedUntilSomebodyAnswers() throws Exception {
     CompletableFuture<Void> statement = send();
-    String first = next();
+    GrantMessages.Request first = next();
     // The leader that took it has died.
     assertEquals(first, next());
-    GrantRequest.answer(JSON.readTree(first));
+    GrantRequest.answer(new GrantMessages.Answer(first.id(), "", false, List.of()));
     statement.get();
   }
 
   @Test
   void aRefusalFailsTheStatement() throws Exception {
     CompletableFuture<Void> statement = send();
-    String request = next();
-    GrantRequest.answer(
-        JSON.createObjectNode()
-            .put("id", JSON.readTree(request).path("id").asText())
-            .put("error", "no"));
+    GrantRequest.answer(new GrantMessages.Answer(next().id(), "no", false, List.of()));
     assertEquals(
         "no", assertThrows(ExecutionException.class, statement::get).getCause().getMessage());
   }

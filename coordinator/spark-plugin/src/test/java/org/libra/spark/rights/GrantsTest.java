@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.github.luben.zstd.Zstd;
 import java.io.IOException;
 import java.util.List;
@@ -20,6 +21,9 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.StateUpdate;
 import org.sparkproject.connect.protobuf.ByteString;
 
 class GrantsTest {
@@ -34,8 +38,17 @@ class GrantsTest {
     return JSON.readTree(text.replace('\'', '"'));
   }
 
+  /**
+   * @param json the fields in which the caller differs from a plain user
+   */
   private static Caller caller(String name, String json) throws IOException {
-    return Caller.of(name, json(json));
+    ObjectNode info = (ObjectNode) json(Json.write(CallerInfo.PLAIN_USER));
+    info.setAll((ObjectNode) json(json));
+    return Caller.of(name, Json.read(info.toString(), CallerInfo.class));
+  }
+
+  private static StateUpdate.Rights rights(String text) throws IOException {
+    return Json.read(json(text).toString(), StateUpdate.Rights.class);
   }
 
   private static boolean allow(Caller caller, Right right, Securable object) {
@@ -44,13 +57,13 @@ class GrantsTest {
 
   private static void grant(String mode, String... grants) throws IOException {
     Grants.update(
-        json(
+        rights(
             "{'mode': '" + mode + "', 'grants': [" + String.join(",", grants) + "], 'users': []}"));
   }
 
   @AfterEach
   void forget() {
-    Grants.update(JSON.createObjectNode());
+    Grants.update(StateUpdate.Rights.OFF);
   }
 
   @Test

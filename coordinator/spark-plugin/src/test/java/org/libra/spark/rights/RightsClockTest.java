@@ -2,11 +2,10 @@ package org.libra.spark.rights;
 
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
@@ -20,6 +19,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.StateUpdate;
 import scala.runtime.BoxedUnit;
 
 /** How long the checks of rights take, measured around them while Spark plans queries. */
@@ -49,7 +51,7 @@ class RightsClockTest {
 
   @AfterEach
   void forget() {
-    Grants.update(new ObjectMapper().createObjectNode());
+    Grants.update(StateUpdate.Rights.OFF);
     Caller.set(null);
   }
 
@@ -59,7 +61,7 @@ class RightsClockTest {
       session.sql("CREATE TABLE orders (id INT, price INT) USING parquet");
       session.sql("CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 5");
       Grants.update(grants());
-      Caller.set(Caller.of("bob", new ObjectMapper().createObjectNode()));
+      Caller.set(Caller.of("bob", CallerInfo.PLAIN_USER));
       warmUp(session);
       checks = 0;
       long began = System.nanoTime();
@@ -98,16 +100,18 @@ class RightsClockTest {
     return millis;
   }
 
-  private static ObjectNode grants() {
-    ObjectNode state = new ObjectMapper().createObjectNode().put("mode", "ON");
-    ArrayNode grants = state.putArray("grants");
+  private static StateUpdate.Rights grants() {
+    List<GrantMessages.Grant> grants = new ArrayList<>();
     for (int i = 0; i < GRANTS; i++) {
       String table = i == 0 ? "orders" : i == 1 ? "cheap" : "table" + i / 10;
-      ObjectNode grant = grants.addObject().put("right", "SELECT").put("kind", "TABLE");
-      grant.putArray("name").add("spark_catalog").add("default").add(table);
-      grant.put("to", i < 2 ? "bob" : "user" + i % 10);
+      grants.add(
+          new GrantMessages.Grant(
+              "SELECT",
+              "TABLE",
+              List.of("spark_catalog", "default", table),
+              i < 2 ? "bob" : "user" + i % 10));
     }
-    return state;
+    return new StateUpdate.Rights("ON", grants, List.of());
   }
 
   private SparkSession start(Path folder) {

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assumptions.assumeFalse;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -30,6 +31,8 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionMessages;
 import scala.Option;
 
 /**
@@ -65,6 +68,10 @@ class SessionStatesTest {
     return JSON.createObjectNode().put("user", "ann").put("session", session).put("actAs", "ann");
   }
 
+  private static String sendOpen(JsonNode request) throws IOException {
+    return SessionStates.open(Json.read(request.toString(), SessionMessages.Open.class));
+  }
+
   private static SparkSession session(String id) {
     SessionKey key = new SessionKey("ann", id);
     return SparkConnectService$.MODULE$
@@ -79,7 +86,7 @@ class SessionStatesTest {
     ObjectNode request = request(session);
     request.put("last", state.path("last").asLong());
     request.set("entries", state.path("entries"));
-    return JSON.readTree(SessionStates.open(request));
+    return JSON.readTree(sendOpen(request));
   }
 
   private static SparkSession open(String session, JsonNode state) throws Exception {
@@ -108,7 +115,8 @@ class SessionStatesTest {
   }
 
   private JsonNode changes(String session, long since) throws Exception {
-    return JSON.readTree(SessionStates.changes(request(session).put("since", since)));
+    return JSON.readTree(
+        SessionStates.changes(new SessionMessages.ChangesRequest("ann", session, since, null)));
   }
 
   /** Restores the session on the other server. */
@@ -256,7 +264,7 @@ class SessionStatesTest {
         .cloneSession(new SessionKey("ann", one), other, Option.empty());
     assertEquals(
         "[]",
-        SessionStates.open(
+        sendOpen(
             request(other).put("isClone", true).set("entries", changes(one, 0).path("entries"))));
     assertEquals("[3]", rows(session(other), "SELECT * FROM cloned"));
   }
@@ -483,8 +491,7 @@ class SessionStatesTest {
     SparkConnectService$.MODULE$
         .sessionManager()
         .getOrCreateIsolatedSession(new SessionKey("ann", other), Option.empty());
-    assertEquals(
-        "[]", SessionStates.open(request(other).put("isClone", true).set("entries", entries)));
+    assertEquals("[]", sendOpen(request(other).put("isClone", true).set("entries", entries)));
     release(one);
     release(one);
     assertTrue(Files.exists(file));

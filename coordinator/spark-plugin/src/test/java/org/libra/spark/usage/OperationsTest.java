@@ -2,26 +2,23 @@ package org.libra.spark.usage;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.protocol.OperationsReport;
 
 class OperationsTest {
   /** A node of Libra, which asks for what has changed since its last call. */
   private static final class Node {
-    private long since = Operations.changedSince(0, Map.of()).path("next").asLong();
+    private long since = Operations.changedSince(0, Map.of()).next();
 
     /** The operations in the answer, with their running tasks. */
     Map<String, Integer> ask(Map<String, Integer> tasks) {
-      JsonNode answer = Operations.changedSince(since, tasks);
-      since = answer.path("next").asLong();
+      OperationsReport answer = Operations.changedSince(since, tasks);
+      since = answer.next();
       Map<String, Integer> found = new TreeMap<>();
-      answer
-          .path("operations")
-          .properties()
-          .forEach(it -> found.put(it.getKey(), it.getValue().path("runningTasks").asInt()));
+      answer.operations().forEach((id, operation) -> found.put(id, operation.runningTasks()));
       return found;
     }
   }

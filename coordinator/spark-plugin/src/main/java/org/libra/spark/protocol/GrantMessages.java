@@ -1,0 +1,51 @@
+package org.libra.spark.protocol;
+
+import java.util.List;
+
+/** The messages about grants. */
+public final class GrantMessages {
+  private GrantMessages() {}
+
+  /**
+   * A right on an object.
+   *
+   * @param kind the kind of the object, such as {@code TABLE}
+   * @param name the parts of the object's name
+   * @param to a user's name, {@code group NAME} or {@code everyone}
+   */
+  public record Grant(String right, String kind, List<String> name, String to) {}
+
+  /**
+   * A GRANT or REVOKE statement that waits until Libra has committed it.
+   *
+   * @param user the user who runs the statement
+   * @param users the names that the statement marks with the word {@code USER}
+   */
+  public record Request(
+      String id,
+      String user,
+      boolean revoke,
+      List<Grant> grants,
+      List<String> users,
+      ObjectInfo object) {}
+
+  /**
+   * Libra's answer to a {@link Request}. A coordinator of 48bcabc sends only the first two fields.
+   *
+   * @param error why the statement fails; empty if Libra has committed it
+   * @param isNotRevoked whether the error is that a REVOKE would not take the right away
+   */
+  public record Answer(
+      String id,
+      String error,
+      @MayBeAbsent boolean isNotRevoked,
+      @MayBeAbsent List<String> warnings) {}
+
+  /**
+   * What the catalog knows about a table, a schema or a catalog.
+   *
+   * @param exists false only if the catalog says that there is no such object
+   * @param owners the users who created the object and its schema, each as a grant of {@code OWN}
+   */
+  public record ObjectInfo(boolean exists, List<Grant> owners) {}
+}

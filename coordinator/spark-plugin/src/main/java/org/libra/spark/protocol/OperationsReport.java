@@ -1,0 +1,41 @@
+package org.libra.spark.protocol;
+
+import java.util.List;
+import java.util.Map;
+
+/**
+ * What the operations of this server consume, and what they wait for.
+ *
+ * @param next the number that the coordinator sends next time, to get only later changes
+ * @param operations the operations by id
+ */
+public record OperationsReport(long next, Map<String, Operation> operations) {
+  /**
+   * The totals of one operation.
+   *
+   * @param tasks the number of ended tasks, including the failed ones
+   * @param waitsFor null if the operation does not wait for a lock
+   * @param reads the names of the tables and views that the operation has read
+   * @param writes the names of the tables and views that the operation has changed
+   */
+  public record Operation(
+      int runningTasks,
+      long coreMs,
+      long readBytes,
+      long writtenBytes,
+      long shuffleBytes,
+      long spillBytes,
+      long tasks,
+      long failedTasks,
+      @MayBeAbsent LockWait waitsFor,
+      List<String> reads,
+      List<String> writes,
+      List<GrantMessages.Grant> missingRights) {}
+
+  /**
+   * A wait for the lock of a table.
+   *
+   * @param operations the ids of the operations that must end first
+   */
+  public record LockWait(String table, List<String> operations) {}
+}

@@ -1,0 +1,44 @@
+package org.libra.spark.protocol;
+
+import java.util.List;
+
+/**
+ * The plans of an operation, and the stages that compute them.
+ *
+ * @param plans the operators of each plan; empty if Spark has forgotten the plans
+ */
+public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
+  /**
+   * A node of a physical plan.
+   *
+   * @param rows the number of rows that the operator returned; null if Spark does not count them
+   * @param stages the ids of the stages that compute the operator
+   * @param inputs the ids of the operators that feed it with rows
+   */
+  public record Operator(
+      long id,
+      String name,
+      String description,
+      @MayBeAbsent Long rows,
+      List<Integer> stages,
+      List<Long> inputs) {}
+
+  /**
+   * A stage of a Spark job. The two tasks are null until a task has started.
+   *
+   * @param waitMs how long the stage waited for its first core
+   * @param timeMs how long the stage has run since then
+   * @param typicalTask the task with the median duration
+   */
+  public record Stage(
+      int stageId,
+      long waitMs,
+      long timeMs,
+      int tasks,
+      long spillBytes,
+      @MayBeAbsent Task longestTask,
+      @MayBeAbsent Task typicalTask) {}
+
+  /** How long a task has run, and how many rows and bytes it has read. */
+  public record Task(long timeMs, long rows, long bytes) {}
+}

@@ -1,0 +1,31 @@
+package org.libra.spark.protocol;
+
+import java.util.List;
+
+/**
+ * The pools and rights that a coordinator pushes to this server.
+ *
+ * @param revision the time and the log index of the last change, joined by a dash
+ */
+public record StateUpdate(String revision, List<Pool> pools, Rights rights) {
+  /**
+   * A pool of Spark's scheduler.
+   *
+   * @param minShare the guaranteed number of cores
+   * @param schedulingMode {@code FAIR} or {@code FIFO}
+   */
+  public record Pool(String name, int weight, int minShare, String schedulingMode) {}
+
+  /**
+   * All grants of the cluster.
+   *
+   * @param mode {@code OFF}, {@code REPORT} or {@code ON}
+   */
+  public record Rights(String mode, List<GrantMessages.Grant> grants, List<User> users) {
+    /** A server has these rights until a coordinator pushes others. */
+    public static final Rights OFF = new Rights("OFF", List.of(), List.of());
+  }
+
+  /** A user, with the groups and the role of their last login. */
+  public record User(String name, List<String> groups, boolean isAdmin) {}
+}

@@ -1,0 +1,188 @@
+package org.libra.spark.protocol;
+
+import static java.util.Map.entry;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeSet;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/**
+ * Compares the messages with the examples in {@code proto/plugin}. The coordinator's tests read the
+ * same files.
+ */
+class ProtocolTest {
+  private static final ObjectMapper TREES = new ObjectMapper();
+  private static final Path EXAMPLES =
+      Path.of(System.getProperty("libra.examples", "../../proto/plugin"));
+  private static final Map<String, Class<?>> MESSAGES =
+      Map.ofEntries(
+          entry("application-report", ApplicationMessages.Report.class),
+          entry("application-response", ApplicationMessages.Response.class),
+          entry("batch-log-length", BatchMessages.LogLength.class),
+          entry("batch-report", BatchMessages.Report.class),
+          entry("batch-response", BatchMessages.Response.class),
+          entry("caller", CallerInfo.class),
+          entry("grant-answer", GrantMessages.Answer.class),
+          entry("grant-request", GrantMessages.Request.class),
+          entry("hello", Hello.class),
+          entry("operations", OperationsReport.class),
+          entry("profile", ProfileReport.class),
+          entry("session-changes", SessionMessages.Changes.class),
+          entry("session-changes-request", SessionMessages.ChangesRequest.class),
+          entry("session-not-restored", SessionMessages.NotRestored.class),
+          entry("session-open", SessionMessages.Open.class),
+          entry("state", StateUpdate.class));
+
+  private static ObjectNode example(String name) throws IOException {
+    return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());
+  }
+
+  private static JsonNode readAndWrite(String text, Class<?> type) throws IOException {
+    return TREES.readTree(Json.write(Json.read(text, type)));
+  }
+
+  /** Lists the files, so that a new example without a record fails too. */
+  static List<String> messages() throws IOException {
+    try (Stream<Path> files = Files.list(EXAMPLES)) {
+      return files
+          .map(file -> file.getFileName().toString())
+          .filter(name -> name.endsWith(".json") && !name.equals("names.json"))
+          .map(name -> name.replace(".json", ""))
+          .sorted()
+          .toList();
+    }
+  }
+
+  @Test
+  void eachMessageHasAnExample() throws IOException {
+    assertEquals(List.copyOf(new TreeSet<>(MESSAGES.keySet())), messages());
+  }
+
+  @ParameterizedTest
+  @MethodSource("messages")
+  void aMessageHasTheFieldsOfItsExampleAndIgnoresOthers(String name) throws IOException {
+    String ofLaterRelease = example(name).put("newField", 1).toString();
+    assertEquals(example(name), readAndWrite(ofLaterRelease, MESSAGES.get(name)));
+    // Null fields are not written, so the comparison above cannot see a new optional field.
+    assertEquals(example(name).size(), MESSAGES.get(name).getRecordComponents().length);
+  }
+
+  @Test
+  void keysAndHeadersAreThoseOfTheExample() throws IOException {
+    List<String> keys =
+        List.of(
+            Protocol.STATE_KEY,
+            Protocol.OPERATIONS_KEY,
+            Protocol.TASKS_KEY,
+            Protocol.PROFILE_KEY,
+            Protocol.GRANT_REQUESTS_KEY,
+            Protocol.GRANT_ANSWER_KEY,
+            Protocol.OBJECT_KEY,
+            Protocol.MISSING_RIGHTS_KEY,
+            Protocol.OPEN_SESSION_KEY,
+            Protocol.SESSION_CHANGES_KEY);
+    List<String> headers =
+        List.of(
+            Protocol.CALL_HEADER,
+            Protocol.REVISION_HEADER,
+            Protocol.BEHIND_TRAILER,
+            Protocol.POOL_HEADER,
+            Protocol.USER_HEADER,
+            Protocol.CALLER_HEADER,
+            Protocol.CANCEL_JOBS_HEADER);
+    assertEquals(
+        example("names"),
+        TREES.valueToTree(
+            Map.of(
+                "protocol",
+                Protocol.VERSION,
+                "features",
+                Protocol.FEATURES,
+                "keys",
+                keys,
+                "headers",
+                headers)));
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "state, rights",
+    "caller, isReader",
+    "batch-response, wanted",
+    "session-changes-request, since"
+  })
+  void aMissingOrNullFieldIsAnErrorThatNamesIt(String name, String field) throws IOException {
+    for (JsonNode wrong :
+        List.<JsonNode>of(example(name).without(field), example(name).putNull(field))) {
+      IOException error =
+          assertThrows(IOException.class, () -> Json.read(wrong.toString(), MESSAGES.get(name)));
+      assertTrue(error.getMessage().contains(field), error.getMessage());
+    }
+  }
+
+  @Test
+  void theShorterMessagesOfOlderCoordinatorsAreRead() throws IOException {
+    assertEquals(
+        new GrantMessages.Answer("1", "", false, List.of()),
+        read("{'id': '1', 'error': ''}", GrantMessages.Answer.class));
+    assertEquals(
+        new SessionMessages.Open("u", "s", null, false, 0, List.of()),
+        read("{'user': 'u', 'session': 's'}", SessionMessages.Open.class));
+    assertEquals(
+        new SessionMessages.ChangesRequest("u", "s", 0, null),
+        read(
+            "{'user': 'u', 'session': 's', 'since': 0, 'handOver': null}",
+            SessionMessages.ChangesRequest.class));
+    assertEquals(
+        CallerInfo.PLAIN_USER,
+        read("{'groups': [], 'isAdmin': false, 'isReader': false}", CallerInfo.class));
+    assertEquals(
+        List.of(),
+        read(
+                "{'command': [], 'conf': {}, 'environment': {}, 'files': []}",
+                BatchMessages.Command.class)
+            .notes());
+  }
+
+  /** Libra stores these values, and a plug-in of another release may read them. */
+  @Test
+  void storedDefinitionsKeepTheirFormat() throws IOException {
+    Map<String, Class<?>> stored =
+        Map.of(
+            "{'text': 'SELECT 1', 'schema': '{}', 'sparkVersion': '4.3.0', 'properties': {'a':"
+                + " 'b'}}",
+                Definitions.View.class,
+            "{'text': '', 'schema': '', 'sparkVersion': '', 'collation': 'c', 'comment': 'd',"
+                + " 'properties': {}}",
+                Definitions.View.class,
+            "{'type': 'int', 'default': '1', 'value': 'AQI=', 'name': ['session', 'v']}",
+                Definitions.Variable.class,
+            "{'bytes': 2, 'file': 'file:/a', 'key': 'AQI='}", Definitions.Upload.class,
+            "{'command': 'AQI='}", Definitions.RecordedCall.class,
+            "{'sql': 'a', 'fingerprint': {'class': 'b'}}", Definitions.RecordedCall.class,
+            "{'spark': '4.3.0', 'plan': 'a', 'outline': 'b', 'views': ['v'], 'seeds': [7]}",
+                Definitions.Fingerprint.class);
+    for (Map.Entry<String, Class<?>> value : stored.entrySet()) {
+      String text = value.getKey().replace('\'', '"');
+      assertEquals(TREES.readTree(text), readAndWrite(text, value.getValue()));
+    }
+  }
+
+  private static <T> T read(String text, Class<T> type) throws IOException {
+    return Json.read(text.replace('\'', '"'), type);
+  }
+}
