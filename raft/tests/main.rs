@@ -2,3 +2,5 @@
 
 mod cluster;
 mod node;
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod support;

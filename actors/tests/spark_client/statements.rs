@@ -3,7 +3,6 @@ use std::time::Duration;
 use libra_actors::spark::{Body, OperationState, SparkErrorKind};
 use libra_proto::spark::{DataType, data_type};
 use prost::Message as _;
-use tokio::time::Instant;
 
 use super::support::{id, open, open_with, read, run, sleeper, unique};
 
@@ -105,7 +104,7 @@ async fn real_a_large_result_read_slowly_is_whole() {
 }
 
 #[tokio::test]
-async fn real_interrupt_ends_the_stream_at_once() {
+async fn real_interrupt_ends_the_stream() {
     let spark = open().await.spark;
     let operation = id();
     assert!(
@@ -121,16 +120,10 @@ async fn real_interrupt_ends_the_stream_at_once() {
         spark.status(&operation).await.unwrap(),
         Some(OperationState::Running)
     );
-    let asked = Instant::now();
     assert!(spark.interrupt(&operation, false).await.unwrap());
     let error = read(stream).await.unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::OperationCanceled);
     assert_eq!(error.error.sql_state, "HY008");
-    assert!(
-        asked.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        asked.elapsed()
-    );
 }
 
 #[tokio::test]

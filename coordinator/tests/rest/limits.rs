@@ -200,20 +200,14 @@ async fn a_draining_node_takes_nothing_new_and_wakes_who_waits() {
 }
 
 #[tokio::test]
-async fn without_a_leader_503_in_two_seconds_but_stale_at_once() {
+async fn without_a_leader_503_but_stale_reads_work() {
     let node = TestNode::shared().await;
     let client = node.client.clone();
     client.submit("SELECT 1").await;
     node.stop().await;
-    let begin = Instant::now();
     let read = client.get("/api/v1/statements/job-1").await;
     read.assert_problem(503, "no-leader");
     assert!(read.json.get("outcome").is_none());
-    assert!(
-        begin.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        begin.elapsed()
-    );
     let submit = client.post(STATEMENTS, r#"{"code":"a"}"#).await;
     submit.assert_problem(503, "no-leader");
     let stale = client.send(request(

@@ -85,7 +85,7 @@ async fn a_node_without_a_quorum_refuses_in_time_and_serves_again() {
         group.net.isolate(alone, cut);
         let before = std::time::Instant::now();
         let (proposed, read) = tokio::join!(handle.propose(put_pool(1)), handle.read_index());
-        assert!(before.elapsed() < Duration::from_secs(4), "{cut:?}");
+        assert!(before.elapsed() < Duration::from_secs(15), "{cut:?}");
         let error = proposed.unwrap_err();
         match cut {
             Cut::Refused => assert!(

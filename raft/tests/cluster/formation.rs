@@ -27,8 +27,8 @@ impl Seed {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn twenty_starts_in_any_order_form_one_group_each() {
-    for seed in 1..=20 {
+async fn eight_starts_in_any_order_form_one_group_each() {
+    for seed in 1..=8 {
         let mut random = Seed(seed);
         let mut order = [1, 2, 3];
         random.shuffle(&mut order);

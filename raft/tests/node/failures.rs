@@ -8,7 +8,7 @@ use libra_raft::store::backing::{Backing, Batch, MemoryBacking, Visit};
 use libra_raft::{FatalHook, FeedEvent, Node, Outcome, ProposeError};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use crate::node::support::{options, propose_all, put_pool, until};
+use crate::support::{options, propose_all, put_pool, until};
 
 const FINE: u8 = 0;
 const FULL: u8 = 1;

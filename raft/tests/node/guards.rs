@@ -6,7 +6,7 @@ use std::path::Path;
 use libra_proto::types::NodeId;
 use libra_raft::{Node, Options, StartError};
 
-use crate::node::support::{options, propose_all, start};
+use crate::support::{options, propose_all, start};
 
 /// A directory that was used before.
 async fn used() -> tempfile::TempDir {
@@ -162,8 +162,8 @@ async fn one_whose_database_is_damaged() {
                     let handle = node.handle();
                     handle.read_index().await.unwrap();
                     assert_eq!(
-                        crate::node::support::pools(&handle),
-                        crate::node::support::named(0..5),
+                        crate::support::pools(&handle),
+                        crate::support::named(0..5),
                         "lost silently: cut {cut} at {place}"
                     );
                     node.shutdown().await.unwrap();

@@ -7,7 +7,7 @@ use libra_proto::registry::applied;
 use libra_proto::types::{Change, NodeId};
 use libra_raft::{FeedEvent, MAX_STATEMENT_BYTES, Node, Outcome, ProposeError, ReadError, Role};
 
-use crate::node::support::{LIMIT, large_text, options, pools, propose_all, put_pool, start};
+use crate::support::{LIMIT, large_text, options, pools, propose_all, put_pool, start};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_start_forms_a_group_of_one() {

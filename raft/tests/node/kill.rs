@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::node::support::{named, pool_name, pools, put_pool, start};
+use crate::support::{named, pool_name, pools, put_pool, start};
 
 const DIR: &str = "LIBRA_TEST_KILL_DIR";
 const ROUNDS: usize = 5;

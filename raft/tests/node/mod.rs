@@ -8,4 +8,3 @@ mod handle;
 mod kill;
 mod power;
 mod restart;
-mod support;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use libra_raft::store::backing::MemoryBacking;
 use libra_raft::{FatalHook, Node, Options, StartError};
 
-use crate::node::support::{options, pool_name, pools, put_pool, until};
+use crate::support::{options, pool_name, pools, put_pool, until};
 
 const PROPOSERS: u64 = 16;
 const ACKNOWLEDGED: usize = 300;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use libra_raft::{Node, Role, SnapshotPolicy, StartError};
 
-use crate::node::support::{LIMIT, large_text, named, options, pools, propose_all, start, until};
+use crate::support::{LIMIT, large_text, named, options, pools, propose_all, start, until};
 
 fn snapshots(dir: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = fs::read_dir(dir.join("snapshots"))

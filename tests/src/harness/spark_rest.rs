@@ -226,15 +226,15 @@ impl SparkRest {
         work(&self.stages_of(marker).await?)
     }
 
-    /// Statistics of all tasks that this Spark has run. `None` if it has no record of any.
+    /// Statistics of all tasks that this Spark has run in a pool. `None` if it has no record of any.
     ///
     /// # Errors
     /// If the UI does not respond, or returns something else.
-    pub async fn all_work(&self) -> Result<Option<Work>> {
+    pub async fn work_in(&self, pool: &str) -> Result<Option<Work>> {
         let app = self.application().await?;
         let mut stages: Vec<Stage> = self.get(&format!("/{app}/stages")).await?;
         // Spark also lists stages that it has skipped.
-        stages.retain(|stage| stage.launched.is_some());
+        stages.retain(|stage| stage.launched.is_some() && stage.scheduling_pool == pool);
         work(&stages)
     }
 
@@ -256,15 +256,6 @@ impl SparkRest {
             .into_iter()
             .filter(|stage| stage_ids.contains(&stage.stage_id))
             .collect())
-    }
-
-    /// Scheduling pools of the stages that run now, one entry per stage.
-    ///
-    /// # Errors
-    /// If the UI does not respond, or returns something else.
-    pub async fn active_pools(&self) -> Result<Vec<String>> {
-        let stages = self.active_stages().await?.into_iter();
-        Ok(stages.map(|stage| stage.scheduling_pool).collect())
     }
 
     /// Number of tasks that run now in a pool.

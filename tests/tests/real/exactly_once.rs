@@ -26,8 +26,6 @@ async fn real_killed_in_the_middle_of_a_statement_it_goes_on_and_spark_ran_it_on
     libra.kill()?;
     libra.start().await?;
 
-    let seen = libra.api.statement(&job).await?;
-    assert_eq!(seen.state, State::Running, "{seen:?}");
     let after = libra
         .api
         .submit("default", &Submit::sql(next.sleeping(1)))

@@ -1,41 +1,20 @@
-//! Pools on a real Spark: Spark's scheduler runs each statement in the statement's pool.
-//!
-//! Uses the shared Spark if it has the interceptor of `coordinator/spark-plugin`, as under `tests/run real`.
-//! Otherwise starts its own Spark.
+//! Pools on a real Spark: Spark's scheduler runs each statement in the statement's pool, and gives each pool its share.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{
-    Api, Libra, Marker, SharedSpark, SparkRest, SparkServer, State, Submit, until,
-};
+use libra_tests::harness::{Api, Libra, Marker, SharedSpark, SparkServer, State, Submit, until};
 use libra_tests::scene::repeats;
+use reqwest::Method;
+use serde_json::json;
 
-const CLASSES: &str = "spark.connect.grpc.interceptor.classes";
 const POOLS: [&str; 3] = ["high-priority", "interactive", "low-priority"];
 /// Time limit for three statements, even on a busy machine.
 const TIME_LIMIT: Duration = Duration::from_secs(120);
-/// Long enough for all three to run at the same time.
+/// The three statements overlap, so that a pool could leak from one to another.
 const SLEEP_MS: u64 = 3_000;
-
-/// Address and REST API of a Spark with the interceptor. The third value is `Some` if this test started Spark:
-/// it stops when the value is dropped.
-async fn spark_with_pools() -> Result<(String, SparkRest, Option<SparkServer>)> {
-    let shared = SharedSpark::find()?;
-    let classes = shared.rest.setting(CLASSES).await?.unwrap_or_default();
-    if classes.contains("PoolInterceptor") {
-        return Ok((shared.endpoint, shared.rest, None));
-    }
-    let server = SparkServer::builder()
-        .cores(8)
-        .with_plugin()
-        .conf("spark.scheduler.pool", "of-nobody")
-        .start()
-        .await?;
-    Ok((server.endpoint(), server.rest()?, Some(server)))
-}
 
 /// Every way in which a statement can change a setting of its session.
 const SETTERS: [&str; 8] = [
@@ -72,7 +51,7 @@ async fn check_setters_are_refused(api: &Api) -> Result<()> {
 
 #[tokio::test]
 async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() -> Result<()> {
-    let (endpoint, rest, _own) = spark_with_pools().await?;
+    let SharedSpark { endpoint, rest } = SharedSpark::find()?;
     let libra = Libra::on(&endpoint).start().await?;
     let api = &libra.api;
     check_setters_are_refused(api).await?;
@@ -86,15 +65,6 @@ async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() ->
         let statement: libra_tests::harness::Statement = reply.json(&[202])?;
         jobs.push(statement.job_id);
     }
-    until(
-        "all three pools to be busy in Spark",
-        TIME_LIMIT,
-        || async {
-            let busy: BTreeSet<String> = rest.active_pools().await?.into_iter().collect();
-            Ok(POOLS.iter().all(|pool| busy.contains(*pool)))
-        },
-    )
-    .await?;
     for job in &jobs {
         let ended = api.ended(job, TIME_LIMIT).await?;
         assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
@@ -114,11 +84,49 @@ async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() ->
     Ok(())
 }
 
+/// Has its own Spark, because the pools of a server are those of the cluster that has sent them last.
+#[tokio::test]
+async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
+    // Each task sleeps for half a second. There are more of them than the test has time for.
+    const WIDE: &str = "SELECT id, reflect('java.lang.Thread', 'sleep', bigint(500)) \
+                        FROM range(0, 5000, 1, 5000)";
+    let spark = SparkServer::builder().cores(8).with_plugin();
+    let spark = spark
+        .conf("spark.ui.liveUpdate.period", "0")
+        .start()
+        .await?;
+    let (rest, libra) = (spark.rest()?, Libra::on(&spark.endpoint()).start().await?);
+    let api = &libra.api;
+    let put = async |pool: &str, weight: u32, min_share: u32| {
+        let body = json!({"weight": weight, "minShare": min_share, "schedulingMode": "FAIR"});
+        let request = api.request(Method::PUT, &format!("pools/{pool}"));
+        let reply = api.send(request.json(&body)).await?;
+        reply.expect(&[200, 201]).map(drop)
+    };
+    let until_cores = async |what: &str, heavy: u64, light: u64| {
+        until(what, TIME_LIMIT, || async {
+            Ok(rest.running_tasks("heavy").await? == heavy
+                && rest.running_tasks("light").await? == light)
+        })
+        .await
+    };
+    put("heavy", 3, 0).await?;
+    put("light", 1, 0).await?;
+
+    api.submit("default", &Submit::sql(WIDE).pool("light"))
+        .await?;
+    until_cores("a pool alone to have all cores", 0, 8).await?;
+    api.submit("default", &Submit::sql(WIDE).pool("heavy"))
+        .await?;
+    until_cores("the cores to be shared by weight", 6, 2).await?;
+    put("light", 1, 5).await?;
+    until_cores("minShare to count before the weight", 3, 5).await
+}
+
 /// Two users read the same view of a shared session at the same time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_each_user_sees_their_own_rows_through_one_view() -> Result<()> {
-    let (endpoint, _rest, _own) = spark_with_pools().await?;
-    let libra = Libra::on(&endpoint).start().await?;
+    let libra = Libra::on(&SharedSpark::find()?.endpoint).start().await?;
     let view = "CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT * FROM VALUES ('alice', 1), ('bob', 2), \
                 ('alice', 3) AS t(owner, number) WHERE owner = current_user()";
     let made = libra
@@ -135,17 +143,13 @@ async fn real_each_user_sees_their_own_rows_through_one_view() -> Result<()> {
             };
             for _ in 0..repeats(10)? {
                 let read = api.run("default", &select, TIME_LIMIT).await?;
-                ensure!(
-                    serde_json::json!(read.rows()) == wanted,
-                    "{user}: {:?}",
-                    read.rows()
-                );
+                ensure!(json!(read.rows()) == wanted, "{user}: {:?}", read.rows());
             }
             Ok(())
         }
     };
-    let alice = serde_json::json!([["alice", 1, "alice"], ["alice", 3, "alice"]]);
-    let bob = serde_json::json!([["bob", 2, "bob"]]);
+    let alice = json!([["alice", 1, "alice"], ["alice", 3, "alice"]]);
+    let bob = json!([["bob", 2, "bob"]]);
     try_join_all([reads("alice", alice), reads("bob", bob)]).await?;
     Ok(())
 }

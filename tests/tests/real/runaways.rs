@@ -1,8 +1,8 @@
 //! Cancelled statements whose tasks ignore the interrupt, on a real Standalone cluster.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use libra_tests::harness::{
     Libra, Marker, SparkServer, Standalone, State, Submit, WaitReason, until,
 };
@@ -12,8 +12,8 @@ const JOIN: &str = "SELECT /*+ BROADCAST(b) */ count(*) FROM range(0, 3000, 1, 3
                     JOIN range(0, 100000, 1, 1) AS b ON sha2(concat(a.id, '-', b.id), 512) = 'x'";
 /// The pool of the join.
 const POOL: &str = "low-priority";
-/// Without the task reaper, others wait as long as the join runs.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+/// Without the task reaper, others wait as long as the join runs, which is minutes.
+const ANSWER_WITHIN: Duration = Duration::from_secs(45);
 /// Long enough to be hit by the end of its executor.
 const LONG_MS: u64 = 15_000;
 const TIME_LIMIT: Duration = Duration::from_secs(120);
@@ -66,7 +66,6 @@ async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
     let bobs = Submit::sql("SELECT count(*) FROM range(1000)");
     let bobs = api.submit("default", &of("bob", bobs)).await?;
 
-    let begun = Instant::now();
     api.cancel("default", &anns.job_id).await?;
     until("Bob to read what he waits for", ANSWER_WITHIN, || async {
         let waiting_for = api.statement(&bobs.job_id).await?.waiting_for;
@@ -75,12 +74,10 @@ async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
         }))
     })
     .await?;
+    let counted = api.ended(&bobs.job_id, ANSWER_WITHIN).await?;
+    assert_eq!(counted.state, State::Succeeded, "{:?}", counted.error);
     let cancelled = api.ended(&anns.job_id, TIME_LIMIT).await?;
     assert_eq!(cancelled.state, State::Cancelled);
-    let counted = api.ended(&bobs.job_id, TIME_LIMIT).await?;
-    let took = begun.elapsed();
-    assert_eq!(counted.state, State::Succeeded, "{:?}", counted.error);
-    ensure!(took < ANSWER_WITHIN, "Bob has waited for {took:?}");
 
     let slept = api.ended(&cleos.job_id, TIME_LIMIT).await?;
     assert_eq!(slept.state, State::Succeeded, "{:?}", slept.error);

@@ -1,13 +1,15 @@
 //! What statements consume, on a real Spark: Libra's numbers are those of Spark itself.
 //!
-//! Starts its own Spark with Libra's plug-in, because the statements of other tests would count too.
+//! The statements have a pool of their own, so that the tasks of other tests on the shared Spark do not count.
 
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Libra, SparkServer, Submit, UsageList, until_some};
+use libra_tests::harness::{Libra, Marker, SharedSpark, Submit, UsageList, until_some};
 use libra_tests::scene::{TIME_LIMIT, repeats, succeeded};
+use reqwest::Method;
+use serde_json::json;
 
 const USERS: [&str; 2] = ["ann", "bob"];
 /// Maximum difference of the core time, as a part of what Spark says.
@@ -30,8 +32,12 @@ fn statement(n: usize, folder: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
-    let spark = SparkServer::builder().with_plugin().start().await?;
-    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let spark = SharedSpark::find()?;
+    let libra = Libra::on(&spark.endpoint).start().await?;
+    let pool = &format!("usage-{}", Marker::new());
+    let terms = json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR"});
+    let put = libra.api.request(Method::PUT, &format!("pools/{pool}"));
+    libra.api.send(put.json(&terms)).await?.expect(&[201])?;
     let folder = tempfile::tempdir()?;
     let of_each = repeats(5)?;
     let run_all = USERS.map(|user| {
@@ -40,7 +46,7 @@ async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
             for n in 0..of_each {
                 let submit = Submit {
                     user: Some(user.to_owned()),
-                    ..Submit::sql(statement(n, &folder))
+                    ..Submit::sql(statement(n, &folder)).pool(pool)
                 };
                 succeeded(&api.run("default", &submit, TIME_LIMIT).await?)?;
             }
@@ -49,10 +55,10 @@ async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
     });
     try_join_all(run_all).await?;
 
-    let rest = spark.rest()?;
     let (sums, work) = until_some("the usage of all tasks", TIME_LIMIT, || async {
         let usage: UsageList = libra.api.get("usage?by=user").await?.json(&[200])?;
-        let work = rest.all_work().await?.context("Spark ran no task")?;
+        let work = spark.rest.work_in(pool).await?;
+        let work = work.context("Spark ran no task")?;
         let tasks: u64 = usage.usage.iter().map(|sum| sum.usage.tasks).sum();
         Ok((tasks == work.tasks).then_some((usage.usage, work)))
     })

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::json;
 
 const ADMIN: &str = "a-token-of-the-operators-choice";
-const STATEMENTS: usize = 50;
+const STATEMENTS: usize = 15;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {

@@ -2,8 +2,6 @@
 //!
 //! The real clients are in `real/livy`; this file has what they rely on.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{Api, Cluster, Libra, Reply, libra, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
@@ -282,13 +280,11 @@ async fn a_failover_is_a_late_answer() -> Result<()> {
     let slow = json!({"code": "/* stub: delay_ms=3000 */ SELECT 1"});
     let statement = livy.create(&statements, &slow).await?;
     cluster.kill9(leader)?;
-    let killed = Instant::now();
     let output = until_some("the statement to end", TIME_LIMIT, || async {
         let shown = livy.get(&statement).await?;
         Ok((shown["state"] == "available").then(|| shown["output"].clone()))
     });
     ensure!(output.await?["status"] == "ok");
-    ensure!(killed.elapsed() < Duration::from_secs(20));
     livy.run(&session, "SELECT 1").await?;
     Ok(())
 }

@@ -20,3 +20,22 @@ mod spark_conformance;
 mod sql;
 mod telemetry;
 mod tls;
+
+use anyhow::Result;
+use libra_tests::harness::{State, Statement};
+use libra_tests::kill::RetryingClients;
+
+/// `doctor` without the checks that judge the machine or the build: a test must pass on a slow or nearly full disk.
+const DOCTOR: &str = "doctor --ignore versions,disk,fsync";
+
+#[track_caller]
+fn assert_succeeded(statement: &Statement) {
+    assert_eq!(statement.state, State::Succeeded, "{:?}", statement.error);
+}
+
+/// Stops the clients. Checks that no request has failed twice, and that each statement has ended as expected.
+async fn finish_load(load: RetryingClients) -> Result<()> {
+    let tally = load.finish().await?;
+    assert_eq!((tally.failed, tally.wrong), (Vec::new(), Vec::new()));
+    Ok(())
+}

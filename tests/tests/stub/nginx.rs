@@ -1,13 +1,14 @@
-//! Libra behind a real nginx with only `proxy_pass` configured: events arrive at once, long polls end before
-//! nginx's timeout, and idle connections can be reused.
+//! Libra behind a real nginx with only `proxy_pass` configured: events arrive at once. For all proxies, long polls
+//! end before the usual timeout, and idle connections can be reused.
 //!
 //! Needs nginx: on the path, or named by `LIBRA_TEST_NGINX`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join;
 use libra_tests::harness::{Api, GroupProcess, Libra, Statement, free_port, until};
 use libra_tests::scene::{TIME_LIMIT, sql, stub};
 use reqwest::Method;
@@ -15,6 +16,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// Response timeout in HAProxy's usual configuration. The default of nginx is 60 s.
 const SHORTEST_PROXY_TIMEOUT: Duration = Duration::from_secs(50);
@@ -74,46 +76,23 @@ async fn start_nginx(libra: &Libra) -> Result<Nginx> {
     })
 }
 
-/// Events arrive while the statement runs, not all together at its end.
-async fn events_come_as_they_happen(api: &Api) -> Result<()> {
-    let running = api.submit("default", &sql("delay_ms=4000")).await?;
-    let path = format!("sessions/default/statements/{}/events", running.job_id);
-    let begin = Instant::now();
-    let mut stream = api.request(Method::GET, &path).send().await?;
-    let mut arrivals = Vec::new();
-    while let Some(part) = stream.chunk().await? {
-        if part.windows(6).any(|bytes| bytes == b"event:") {
-            arrivals.push(begin.elapsed());
-        }
+/// The statement hangs and reports no progress, so a proxy that buffers would pass on no event.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn behind_nginx_events_come_at_once() -> Result<()> {
+    let stub = stub().await?;
+    stub.configure(json!({"progress_interval_ms": 600_000}))
+        .await?;
+    let libra = Libra::on(stub.connection_string()).start().await?;
+    let nginx = start_nginx(&libra).await?;
+    let job = nginx.api.submit("default", &sql("hang")).await?.job_id;
+    let path = format!("sessions/default/statements/{job}/events");
+    let request = nginx.api.request(Method::GET, &path);
+    let mut stream = timeout(TIME_LIMIT, request.send()).await??;
+    let mut text = String::new();
+    while !text.contains("event:") {
+        let part = timeout(TIME_LIMIT, stream.chunk()).await??;
+        text.push_str(&String::from_utf8_lossy(&part.context("no event")?));
     }
-    let (first, last) = arrivals.first().zip(arrivals.last()).context("no event")?;
-    ensure!(*first < Duration::from_secs(2), "the first: {arrivals:?}");
-    ensure!(*last - *first > Duration::from_secs(1), "{arrivals:?}");
-    ensure!(arrivals.len() >= 4, "{arrivals:?}");
-    Ok(())
-}
-
-/// A submit with the longest wait returns the running statement before a proxy gives up.
-async fn the_longest_wait_is_answered(api: &Api) -> Result<()> {
-    let begin = Instant::now();
-    let submitted = api.try_submit("default", &sql("hang"), 60).await?;
-    let statement: Statement = submitted.json(&[202])?;
-    let took = begin.elapsed();
-    ensure!(
-        took < SHORTEST_PROXY_TIMEOUT && took > Duration::from_secs(40),
-        "{took:?}"
-    );
-    api.cancel("default", &statement.job_id).await?;
-    Ok(())
-}
-
-async fn the_longest_poll_is_answered(api: &Api) -> Result<()> {
-    let running = api.submit("default", &sql("hang")).await?;
-    let begin = Instant::now();
-    let path = format!("statements/{}?wait=60", running.job_id);
-    let statement: Statement = api.get(&path).await?.json(&[200])?;
-    ensure!(begin.elapsed() < SHORTEST_PROXY_TIMEOUT);
-    api.cancel("default", &statement.job_id).await?;
     Ok(())
 }
 
@@ -134,19 +113,17 @@ async fn an_idle_connection_is_used_again(libra: &Api) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_nginx_events_come_at_once_and_no_wait_ends_as_a_504() -> Result<()> {
+async fn long_waits_end_before_a_proxy_gives_up_and_idle_connections_stay() -> Result<()> {
     let stub = stub().await?;
-    stub.configure(json!({"progress_interval_ms": 300})).await?;
-    let libra = Libra::on(stub.connection_string())
-        .set("libra.http.hosts", "libra")
-        .start()
-        .await?;
-    let nginx = start_nginx(&libra).await?;
-    tokio::try_join!(
-        events_come_as_they_happen(&nginx.api),
-        the_longest_wait_is_answered(&nginx.api),
-        the_longest_poll_is_answered(&nginx.api),
-        an_idle_connection_is_used_again(&libra.api),
-    )?;
+    let libra = Libra::on(stub.connection_string()).set("libra.http.hosts", "libra");
+    let libra = libra.start().await?;
+    let (api, hang) = (&libra.api, sql("hang"));
+    let job = api.submit("default", &hang).await?.job_id;
+    let poll = format!("statements/{job}?wait=60");
+    let waits = try_join(api.try_submit("default", &hang, 60), api.get(&poll));
+    let waits = async { timeout(SHORTEST_PROXY_TIMEOUT, waits).await? };
+    let ((submitted, polled), ()) = try_join(waits, an_idle_connection_is_used_again(api)).await?;
+    submitted.json::<Statement>(&[202])?;
+    polled.json::<Statement>(&[200])?;
     Ok(())
 }

@@ -1,18 +1,15 @@
 //! Pools as operators see them: the allocation file and its mistakes, log messages, a full queue, and metrics.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Api, Libra, LibraBuilder, State, Submit, until, until_some};
+use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 use reqwest::Method;
 use serde_json::json;
 use tempfile::TempDir;
-
-/// Time limit for everything that should be quick, even on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(40);
 
 fn with_pools(libra: LibraBuilder, file: &Path) -> LibraBuilder {
     libra.set(

@@ -27,7 +27,7 @@ async fn the_stub_keeps_time_as_spark_does() {
 /// The suite must be able to fail: it must reject servers that behave differently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn servers_that_forget_or_run_twice_are_found_out() {
-    for (profile, broken) in [
+    let servers = [
         (Profile::Spark40, "a poisoned id never runs: "),
         (
             Profile::Spark35,
@@ -37,7 +37,8 @@ async fn servers_that_forget_or_run_twice_are_found_out() {
             Profile::Sail,
             "an operation outlives the channel that sent it: ",
         ),
-    ] {
+    ];
+    let checks = servers.map(|(profile, broken)| async move {
         let settings = Settings {
             profile,
             ..Settings::default()
@@ -45,5 +46,6 @@ async fn servers_that_forget_or_run_twice_are_found_out() {
         let target = Target::stub(StubSpark::start(settings).await.unwrap());
         let found = run(&target, &[Needs::Nothing]).await.unwrap_err();
         assert!(found.to_string().contains(broken), "{profile:?}: {found}");
-    }
+    });
+    futures::future::join_all(checks).await;
 }

@@ -260,7 +260,7 @@ async fn a_certificate_is_as_good_as_a_token_at_every_node_and_on_the_operators_
         plain.err.contains("needs TLS") && plain.err.contains("--ca"),
         "{plain:?}"
     );
-    let seen = run(&apart, "doctor --ignore versions").await?;
+    let seen = run(&apart, crate::DOCTOR).await?;
     ensure!(seen.code == 0, "{seen:?}");
 
     // The CA of the users changes: old certificates become invalid, even on open connections.

@@ -12,7 +12,7 @@ use libra_tests::harness::{Api, Cluster, Reply, Standalone, State, Submit, until
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Long, because nine Java processes start at once on two cores.
+/// Long, because six Java processes start at once on two cores.
 const TIME_LIMIT: Duration = Duration::from_secs(180);
 const UNREACHABLE_SPARK: &str = "sc://127.0.0.1:1";
 
@@ -21,20 +21,12 @@ async fn create_session(api: &Api, body: &Value) -> Result<Reply> {
         .await
 }
 
+/// Each session has its own application, and a fault in one does not affect the other: the first loses its driver, the
+/// second its coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Result<()> {
-    check_independence(&[("ann", 512), ("bob", 576)]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_three_sessions_have_applications_of_their_own() -> Result<()> {
-    check_independence(&[("ann", 512), ("bob", 576), ("cid", 640)]).await
-}
-
-/// Checks that each session has its own application, and that a fault in one does not affect the others: the
-/// first loses its driver, the second its coordinator. `sessions` has the id of each, and the memory of its
-/// executors in MiB.
-async fn check_independence(sessions: &[(&str, u32)]) -> Result<()> {
+    // The id of each session, and the memory of its executors in MiB.
+    let sessions: &[(&str, u32)] = &[("ann", 512), ("bob", 576)];
     let spark = Standalone::start(16, 16).await?;
     let mut cluster = spark
         .configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(5))
@@ -124,13 +116,6 @@ async fn check_independence(sessions: &[(&str, u32)]) -> Result<()> {
         again.moves.len() == 1 && again.resets.is_empty(),
         "{again:?}"
     );
-    if sessions.len() > 2 {
-        until("another application", TIME_LIMIT, || async {
-            let application = api.session("ann").await?.application;
-            Ok(application.is_some_and(|it| it.id.is_some()))
-        })
-        .await?;
-    }
 
     for (id, _) in sessions {
         let deleted = api

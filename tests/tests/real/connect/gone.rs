@@ -8,7 +8,6 @@ use libra_tests::harness::{Cluster, Marker, SparkRest, SparkServer, State, until
 use super::clients::{Client, Notebook, file, first_id, program};
 use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, statement_with};
 
-const ADBC_STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// A client has five minutes to reconnect. The rest is for the detection of a dead coordinator.
 const NOTEBOOK_STOP_TIMEOUT: Duration = Duration::from_secs(360);
 
@@ -31,7 +30,7 @@ async fn real_the_query_of_a_killed_adbc_client_is_stopped_in_spark() -> Result<
     let adbc = Client::start("ADBC", adbc)?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
     adbc.kill()?;
-    until_stopped(&spark.rest, marker, ADBC_STOP_TIMEOUT).await?;
+    until_stopped(&spark.rest, marker, TIME_LIMIT).await?;
     let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;
     assert_eq!(statement.state, State::Cancelled);
     Ok(())

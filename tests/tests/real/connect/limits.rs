@@ -1,10 +1,7 @@
 //! The limits that a pool sets for each statement, on every port.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
-use chrono::Utc;
 use libra_tests::harness::{Api, Libra, Marker, SparkRest, State, Submit, until};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -14,65 +11,42 @@ use super::clients::Notebook;
 use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, occupy_slot, statement_with};
 
 const POOL: &str = "limited";
-const MAX_RUN_TIME: Duration = Duration::from_secs(2);
-/// Maximum time from the moment at which a statement exceeds a limit until its client has the error.
-const MAX_DELAY: Duration = Duration::from_secs(3);
-/// Spark reads the table of this test in less time.
-const READ_TIME: Duration = Duration::from_secs(2);
-/// The table is larger.
+/// The table of the test is larger.
 const MAX_READ_BYTES: u64 = 1_000_000;
 
-/// The error that a client got, and when.
-struct Failure {
-    message: String,
-    at_ms: i64,
-}
-
-impl Failure {
-    fn now(message: String) -> Self {
-        let at_ms = Utc::now().timestamp_millis();
-        Self { message, at_ms }
-    }
-}
-
-async fn over_rest(api: &Api, query: &str) -> Result<Failure> {
+async fn over_rest(api: &Api, query: &str) -> Result<String> {
     let submit = Submit {
         user: Some("ben".to_owned()),
         ..Submit::sql(query).pool(POOL)
     };
     let ended = api.run("default", &submit, TIME_LIMIT).await?;
     let error = ended.error.context("the statement did not fail")?;
-    Ok(Failure::now(format!(
-        "{} {}",
-        error.error_class, error.message
-    )))
+    Ok(format!("{} {}", error.error_class, error.message))
 }
 
-async fn over_connect(libra: &Libra, query: &str) -> Result<Failure> {
+async fn over_connect(libra: &Libra, query: &str) -> Result<String> {
     let mut notebook = Notebook::at(libra, &format!(";user_id=ann;x-libra-pool={POOL}"))?;
     let cell = format!("spark.sql(\"{query}\").collect()");
     let error = notebook.error_of(&cell).await?;
     let class = error.class.context("the error has no class")?;
-    Ok(Failure::now(format!("{class} {}", error.message)))
+    Ok(format!("{class} {}", error.message))
 }
 
-async fn over_flight(libra: &Libra, query: &str) -> Result<Failure> {
+async fn over_flight(libra: &Libra, query: &str) -> Result<String> {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", libra.flight()))?;
     let mut driver = FlightSqlServiceClient::new(endpoint.connect().await?);
     driver.set_header("x-libra-pool", POOL);
     driver.set_header("x-libra-user", "ann");
     let result = driver.execute(query.to_owned(), None).await;
     let error = result.err().context("the query did not fail")?;
-    Ok(Failure::now(error.to_string()))
+    Ok(error.to_string())
 }
 
-/// Runs a query on each port, and checks that each client gets the error in time, and that Spark stops. `exceeds_after`
-/// is the time from the start of a statement until it exceeds the limit.
+/// Runs a query that would never end on each port. Checks that each client gets the error, and that Spark stops.
 async fn check_ports(
     spark: &SparkRest,
     libra: &Libra,
     limit: (&str, u64),
-    exceeds_after: Duration,
     query: impl Fn(Marker) -> String,
 ) -> Result<()> {
     let (name, value) = limit;
@@ -88,23 +62,15 @@ async fn check_ports(
         over_connect(libra, &connect),
         over_flight(libra, &flight),
     )?;
-    let failures: [Failure; 3] = failures.into();
+    let failures: [String; 3] = failures.into();
     let ports = ["REST", "Spark Connect", "Flight SQL"];
-    for (port, (marker, failure)) in ports.iter().zip(markers.into_iter().zip(failures)) {
-        let message = &failure.message;
+    for (port, (marker, message)) in ports.iter().zip(markers.into_iter().zip(failures)) {
         for part in ["LIBRA_LIMIT_EXCEEDED", POOL, name, &value.to_string()] {
-            ensure!(message.contains(part), "no {part}: {message}");
+            ensure!(message.contains(part), "{port}: no {part}: {message}");
         }
         let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;
         assert_eq!(statement.state, State::Failed);
         assert_eq!(statement.error_class(), Some("LIBRA_LIMIT_EXCEEDED"));
-        let started_at = statement.started_at.context("it never started")?;
-        let took = failure.at_ms - i64::try_from(started_at.millis())?;
-        let most = (exceeds_after + MAX_DELAY).as_millis();
-        ensure!(
-            i128::from(took) <= i128::try_from(most)?,
-            "{port}: after {took} ms: {message}"
-        );
         until("Spark to stop", TIME_LIMIT, || async {
             let executions = spark.executions_of(marker).await?;
             Ok(executions.iter().all(|it| it.status != "RUNNING"))
@@ -115,14 +81,14 @@ async fn check_ports(
 }
 
 #[tokio::test]
-async fn real_a_statement_over_a_limit_fails_soon_on_every_port() -> Result<()> {
+async fn real_a_statement_over_a_limit_fails_on_every_port() -> Result<()> {
     let (spark, libra) = coordinator().await?;
     let api = &libra.api;
     let of_another_pool = occupy_slot(api).await?;
 
-    let limit = ("maxRunSeconds", MAX_RUN_TIME.as_secs());
+    let limit = ("maxRunSeconds", 2);
     let sleep = |marker: Marker| marker.sleeping(FOR_EVER_MS);
-    check_ports(&spark.rest, &libra, limit, MAX_RUN_TIME, sleep).await?;
+    check_ports(&spark.rest, &libra, limit, sleep).await?;
 
     let table = format!("limits_{}", Marker::new());
     let create = format!("CREATE TABLE {table} USING parquet AS SELECT id FROM range(1000000)");
@@ -136,7 +102,7 @@ async fn real_a_statement_over_a_limit_fails_soon_on_every_port() -> Result<()> 
         )
     };
     let limit = ("maxReadBytes", MAX_READ_BYTES);
-    check_ports(&spark.rest, &libra, limit, READ_TIME, read_and_sleep).await?;
+    check_ports(&spark.rest, &libra, limit, read_and_sleep).await?;
 
     assert_eq!(api.statement(&of_another_pool).await?.state, State::Running);
     api.cancel("default", &of_another_pool).await?;

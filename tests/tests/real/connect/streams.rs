@@ -41,11 +41,11 @@ queries = [
 [query.isActive for query in queries]
 ";
 
-/// Waits for all calls. Returns exceptions of the queries, or else the functions that were not called within a minute.
+/// Waits for all calls. Returns exceptions of the queries, or else the functions that were not called in time.
 const WAIT_FOR_CALLS: &str = "
 wanted = {'batches', 'rows', 'started'}
 failed = lambda: [str(query.exception()) for query in queries if query.exception()]
-deadline = time.monotonic() + 60
+deadline = time.monotonic() + 100
 while wanted - names() and not failed() and time.monotonic() < deadline:
     time.sleep(0.2)
 failed() or sorted(wanted - names())

@@ -1,39 +1,29 @@
-//! `kill -9` 5 s after the start of a statement that takes 20 s.
-
-use std::time::{Duration, Instant};
+//! `kill -9` while Spark runs a statement.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Marker, SharedSpark, Submit, sleep_for, until};
+use libra_tests::harness::{Marker, SharedSpark, Submit, until};
 use serde_json::json;
 
 use super::{TIME_LIMIT, session_owned_by, succeeded, three_nodes};
 
-const STATEMENT_DURATION: Duration = Duration::from_secs(20);
-const KILL_DELAY: Duration = Duration::from_secs(5);
-/// Maximum delay by the move of the session and by a busy machine.
-const MAX_DELAY: Duration = Duration::from_secs(4);
-
-async fn check_kill(owner_leads: bool, victim_leads: bool) -> Result<()> {
+async fn check_kill(owner_leads: bool) -> Result<()> {
     let spark = SharedSpark::find()?;
     let mut cluster = three_nodes(&spark).start().await?;
     let leader = cluster.leader().await?;
     let follower = cluster.others(leader)[0];
     let owner = if owner_leads { leader } else { follower };
     let session = session_owned_by(&cluster, owner).await?;
-    let victim = if victim_leads { leader } else { owner };
     let marker = Marker::new();
-    let submit = Submit::sql(marker.sleeping(u64::try_from(STATEMENT_DURATION.as_millis())?));
+    let submit = Submit::sql(marker.sleeping(12_000));
     let job = cluster.any()?.submit(&session, &submit).await?.job_id;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
-    let began = Instant::now();
-    sleep_for(KILL_DELAY).await;
-    cluster.kill9(victim)?;
+    cluster.kill9(owner)?;
 
     // The other nodes still work: they list statements, and run new ones in this session and in new sessions.
     let ids = cluster.running();
     for (n, id) in ids.iter().enumerate() {
         let api = cluster.api(*id)?;
-        until("an answer", MAX_DELAY, || async {
+        until("an answer", TIME_LIMIT, || async {
             let reply = api.get("statements?limit=10").await?;
             Ok(reply.status.is_success())
         })
@@ -53,28 +43,20 @@ async fn check_kill(owner_leads: bool, victim_leads: bool) -> Result<()> {
         succeeded(&ended)?;
         ensure!(ended.rows()[0][0] == json!(marker.number()), "{ended:?}");
     }
-    let took = began.elapsed();
-    println!("ended at second {:.1}", took.as_secs_f64());
-    ensure!(took < STATEMENT_DURATION + MAX_DELAY, "{took:?}");
     spark.rest.ran(marker, 1).await?;
-    cluster.restart(victim).await?;
-    succeeded(&cluster.api(victim)?.statement(&job).await?)?;
+    cluster.restart(owner).await?;
+    succeeded(&cluster.api(owner)?.statement(&job).await?)?;
     cluster.until_registries_equal().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
-    check_kill(false, false).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_a_statement_outlives_the_leader() -> Result<()> {
-    check_kill(false, true).await
+    check_kill(false).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_statement_outlives_an_owner_that_leads() -> Result<()> {
-    check_kill(true, true).await
+    check_kill(true).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

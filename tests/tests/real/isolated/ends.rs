@@ -70,18 +70,14 @@ async fn real_idle_sessions_are_gone_after_the_timeout_and_busy_ones_are_not() -
     let api = &libra.api;
     let never = json!({ "sessionId": "patient", "timeoutMinutes": 0 });
     post_session(api, &never).await?.expect(&[201])?;
+    let began = Instant::now();
     let old = run(api, "user-bob", "SELECT 'old', uuid()").await?;
     let read = result(api, &old).await?;
-    let ended = Instant::now();
     let busy = Submit::sql(Marker::new().sleeping(7_000));
     let busy = api.submit("user-busy", &busy).await?;
 
     until_state(api, "user-bob", SessionState::Closed).await?;
-    assert!(
-        ended.elapsed().as_millis() >= 2_500,
-        "{:?}",
-        ended.elapsed()
-    );
+    assert!(began.elapsed().as_secs() >= 3, "{:?}", began.elapsed());
     let line = logged_once(&libra, "session closed", "user-bob").await?;
     assert!(line.contains("reason=\"idle\""), "{line}");
     assert_eq!(result(api, &old).await?, read);

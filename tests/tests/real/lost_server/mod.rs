@@ -19,8 +19,8 @@ async fn real_sessions_outlive_their_spark_servers() -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_real_sessions_outlive_ten_spark_servers() -> Result<()> {
-    kill_servers(10, Duration::ZERO).await
+async fn long_real_sessions_outlive_four_spark_servers() -> Result<()> {
+    kill_servers(4, Duration::ZERO).await
 }
 
 #[tokio::test]

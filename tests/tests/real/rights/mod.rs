@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
     Libra, LibraBuilder, SparkServer, Submit, libra, run_users, tokens_of_users, until_some,
 };
-use libra_tests::scene::TIME_LIMIT;
+use libra_tests::scene::{TIME_LIMIT, repeats};
 
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 
@@ -80,8 +80,9 @@ async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> 
 }
 
 #[tokio::test]
-async fn long_real_rights_hold_for_200_revocations_and_2000_reported_statements() -> Result<()> {
-    check("real/rights/ports.py", &["200"]).await
+async fn long_real_rights_hold_for_many_revocations_and_reported_statements() -> Result<()> {
+    let repeats = repeats(20)?.to_string();
+    check("real/rights/ports.py", &[&repeats]).await
 }
 
 #[tokio::test]

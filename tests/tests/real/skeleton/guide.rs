@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use libra_tests::harness::{Api, Marker, State, Statement, Submit, until};
+use libra_tests::harness::{Api, Marker, State, Statement, Submit};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -70,48 +70,25 @@ async fn real_three_statements_in_three_pools_run_side_by_side() -> Result<()> {
     let markers = pools.map(|_| Marker::new());
     let mut long = Vec::new();
     for (pool, marker) in pools.iter().zip(&markers) {
-        let submit = Submit::sql(marker.sleeping(6000)).pool(*pool);
+        let submit = Submit::sql(marker.sleeping(600_000)).pool(*pool);
         long.push(api.submit("default", &submit).await?);
     }
     for marker in markers {
         spark.rest.until_running(marker, TIME_LIMIT).await?;
     }
-    let quick = api
-        .submit("default", &Submit::sql("SELECT 1").pool("interactive"))
-        .await?;
-    until("all three to run at once", TIME_LIMIT, || async {
-        let session = api.session("default").await?;
-        let mut pools: Vec<_> = session
-            .active_statements
-            .iter()
-            .map(|s| s.pool.clone())
-            .collect();
-        pools.sort();
-        let all = pools == ["high-priority", "interactive", "low-priority"];
-        Ok(all
-            && session
-                .active_statements
-                .iter()
-                .all(|s| s.state == State::Running)
-            || api.statement(&quick.job_id).await?.state.has_ended())
-    })
-    .await?;
-
-    let quick = api.ended(&quick.job_id, TIME_LIMIT).await?;
-    assert_succeeded(&quick);
-    for (statement, marker) in long.iter().zip(markers) {
-        let statement = api.ended(&statement.job_id, TIME_LIMIT).await?;
-        assert_succeeded(&statement);
-        assert!(
-            statement.started_at < quick.started_at,
-            "{statement:?} and {quick:?}"
-        );
-        assert!(
-            quick.started_at < statement.completed_at,
-            "{statement:?} and {quick:?}"
-        );
-        assert_eq!(statement.rows()[0][0], json!(marker.number()));
-        spark.rest.ran(marker, 1).await?;
+    let quick = Submit::sql("SELECT 1").pool("interactive");
+    assert_succeeded(&api.run("default", &quick, TIME_LIMIT).await?);
+    let active = api.session("default").await?.active_statements;
+    let mut active: Vec<_> = active
+        .iter()
+        .map(|it| (it.pool.as_str(), it.state))
+        .collect();
+    active.sort_unstable_by_key(|(pool, _)| *pool);
+    let expected = ["high-priority", "low-priority"].map(|pool| (pool, State::Running));
+    assert_eq!(active, expected);
+    for statement in &long {
+        api.cancel("default", &statement.job_id).await?;
+        api.ended(&statement.job_id, TIME_LIMIT).await?;
     }
     Ok(())
 }

@@ -65,7 +65,15 @@ async fn check_64_statements(slots: u64) -> Result<()> {
         .await?;
     let api = &libra.api;
     let marker = Marker::new();
+    // All statements wait before the first one starts, however slowly they arrive.
+    let admin = format!("127.0.0.1:{}", libra.grpc());
+    let pool = async |verb| {
+        let words = ["admin", "--endpoint", &admin, "pools", verb, "default"];
+        libra_tests::harness::libra(&words).await?.expect(0)
+    };
+    pool("pause").await?;
     let ids = submit_64(api, &Submit::sql(marker.sleeping(700))).await?;
+    pool("resume").await?;
     let seen = max_running_seen(api).await?;
 
     let mut ended = Vec::new();

@@ -59,11 +59,11 @@ async fn real_statements_longer_than_the_stream_end_well_and_run_once() -> Resul
 
 /// With Spark's default time limit of two minutes for a stream.
 #[tokio::test]
-async fn long_a_statement_of_three_minutes_ends_well_and_runs_once() -> Result<()> {
+async fn long_a_statement_of_over_two_minutes_ends_well_and_runs_once() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.endpoint).start().await?;
     let marker = Marker::new();
-    let submit = Submit::sql(marker.sleeping(180_000));
+    let submit = Submit::sql(marker.sleeping(130_000));
     let ended = libra
         .api
         .run("default", &submit, Duration::from_secs(300))
@@ -71,7 +71,7 @@ async fn long_a_statement_of_three_minutes_ends_well_and_runs_once() -> Result<(
     assert_succeeded(&ended);
     assert_eq!(ended.rows()[0][0], json!(marker.number()));
     assert!(
-        ended.execution_time_ms >= Some(180_000),
+        ended.execution_time_ms >= Some(130_000),
         "{:?}",
         ended.execution_time_ms
     );

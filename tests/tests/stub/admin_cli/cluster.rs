@@ -8,6 +8,7 @@ use libra_tests::stub::process::StubProcess;
 use serde_json::Value;
 
 use super::{admin_json, grpc_address, run_admin, run_admin_at};
+use crate::DOCTOR;
 
 async fn voters(cluster: &Cluster, via: u64) -> Result<Vec<u64>> {
     let status = admin_json(cluster, via, "status").await?;
@@ -248,7 +249,7 @@ async fn check_settings_change(cluster: &Cluster) -> Result<()> {
         status.out
     );
 
-    let differs = run_admin(cluster, 3, "doctor --ignore versions,limits")
+    let differs = run_admin(cluster, 3, &format!("{DOCTOR},limits"))
         .await?
         .expect(0)?;
     let command = "settings set session.max-sessions 20";
@@ -257,9 +258,7 @@ async fn check_settings_change(cluster: &Cluster) -> Result<()> {
     let said = differs.out.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(said.contains(&advice), "{}", differs.out);
     run_admin(cluster, 3, command).await?.expect(0)?;
-    run_admin(cluster, 3, "doctor --ignore versions")
-        .await?
-        .expect(0)?;
+    run_admin(cluster, 3, DOCTOR).await?.expect(0)?;
     libra_tests::scene::succeeded(&api.run("three", &third, TIME_LIMIT).await?)?;
     let refused = run_admin(
         cluster,
@@ -283,9 +282,7 @@ async fn the_doctor_says_what_is_wrong() -> Result<()> {
         .run("one", &Submit::sql("SELECT 1"), TIME_LIMIT)
         .await?;
     libra_tests::scene::succeeded(&ran)?;
-    // `doctor` reports builds for tests under `versions`.
-    let ignore = "doctor --ignore versions";
-    let well = run_admin(&cluster, 1, ignore).await?.expect(0)?;
+    let well = run_admin(&cluster, 1, DOCTOR).await?.expect(0)?;
     ensure!(well.out.contains("3 of 3 nodes answered"), "{}", well.out);
     ensure!(well.out.contains("no problems found"), "{}", well.out);
 
@@ -300,7 +297,7 @@ async fn the_doctor_says_what_is_wrong() -> Result<()> {
     }
 
     cluster.kill9(3)?;
-    let ill = run_admin(&cluster, 1, &format!("{ignore} --output json"))
+    let ill = run_admin(&cluster, 1, &format!("{DOCTOR} --output json"))
         .await?
         .expect(1)?;
     let report: Value = serde_json::from_str(&ill.out)?;
@@ -311,7 +308,7 @@ async fn the_doctor_says_what_is_wrong() -> Result<()> {
     assert_eq!(ill.err, "", "what is found is no error");
 
     cluster.kill9(2)?;
-    let worse = run_admin(&cluster, 1, ignore).await?.expect(1)?;
+    let worse = run_admin(&cluster, 1, DOCTOR).await?.expect(1)?;
     ensure!(
         worse.out.contains("only 1 of 3 voters work"),
         "{}",

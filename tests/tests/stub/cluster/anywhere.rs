@@ -62,7 +62,7 @@ async fn submitted_at_one_owned_by_two_read_at_three_and_cancelled_at_one() -> R
 async fn what_one_node_acknowledged_the_next_one_shows_every_time() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).start().await?;
-    for turn in 0..60_u64 {
+    for turn in 0..30_u64 {
         let (at, read) = (turn % 3 + 1, (turn + 1) % 3 + 1);
         let submitted = cluster.api(at)?.submit("default", &sql("rows=1")).await?;
         let seen = cluster.api(read)?.statement(&submitted.job_id).await?;

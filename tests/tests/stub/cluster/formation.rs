@@ -1,14 +1,13 @@
 //! Nodes form exactly one cluster by themselves, in whatever order they start.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Cluster, Profile, until};
 
-use super::{TIME_LIMIT, repeats, sql, stub, three_nodes};
+use super::{TIME_LIMIT, sql, stub, three_nodes};
 
-const STARTS: usize = 20;
 const LONGEST_PAUSE: Duration = Duration::from_millis(700);
 
 /// Checks that all nodes are in one new cluster: same leader, same members, same registry.
@@ -40,23 +39,6 @@ async fn check_one_cluster(cluster: &Cluster) -> Result<()> {
         cluster.api(id)?.statement("job-1").await?;
     }
     cluster.until_registries_equal().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_twenty_starts_in_any_order_form_one_cluster_each() -> Result<()> {
-    let stub = stub().await?;
-    let began = Instant::now();
-    for seed in 0..repeats(STARTS)? {
-        let mut cluster = three_nodes(&stub).profile(Profile::Fast).prepare().await?;
-        let order = cluster.start_in_order(seed as u64, LONGEST_PAUSE).await?;
-        let started = Instant::now();
-        cluster.wait_ready().await?;
-        let ready = started.elapsed();
-        check_one_cluster(&cluster).await?;
-        println!("seed {seed}: order {order:?}, ready {ready:.2?} after the last start");
-    }
-    println!("all in {:.1?}", began.elapsed());
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -56,17 +56,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
         Ok(load.so_far().succeeded > before + CLIENTS)
     })
     .await?;
-    let met = load.finish().await?;
-    println!(
-        "{} requests, {} retried, {} statements; p50 {:.2?}, p99 {:.2?}",
-        met.requests,
-        met.retried,
-        met.succeeded,
-        met.quantile(0.5),
-        met.quantile(0.99)
-    );
-    assert_eq!(met.failed, Vec::<String>::new());
-    assert_eq!(met.wrong, Vec::<String>::new());
+    crate::finish_load(load).await?;
 
     for id in cluster.running() {
         ensure!(

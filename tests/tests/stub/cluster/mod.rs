@@ -15,7 +15,6 @@ mod clients;
 mod formation;
 mod history;
 mod keys;
-mod leader;
 mod limits;
 mod membership;
 mod operators;
@@ -28,12 +27,8 @@ mod usage;
 mod waiting;
 mod wiped;
 
-use libra_tests::harness::{State, Statement};
 use libra_tests::scene::{
     TIME_LIMIT, nothing_ran_twice, repeats, session_owned_by, sql, stub, three_nodes, until_running,
 };
 
-#[track_caller]
-fn assert_succeeded(statement: &Statement) {
-    assert_eq!(statement.state, State::Succeeded, "{:?}", statement.error);
-}
+use crate::assert_succeeded;

@@ -83,17 +83,7 @@ async fn long_nodes_come_and_go_and_leadership_changes_under_load() -> Result<()
     println!("rebalance: {moved:?}");
     until_more_load(&load, load.so_far().succeeded).await?;
 
-    let met = load.finish().await?;
-    println!(
-        "{} requests, {} retried, {} statements; p50 {:.2?}, p99 {:.2?}",
-        met.requests,
-        met.retried,
-        met.succeeded,
-        met.quantile(0.5),
-        met.quantile(0.99)
-    );
-    assert_eq!(met.failed, Vec::<String>::new());
-    assert_eq!(met.wrong, Vec::<String>::new());
+    crate::finish_load(load).await?;
     nothing_ran_twice(&stub).await?;
     let nodes = node_states(&cluster, fourth).await?;
     let ids: Vec<u64> = nodes.iter().map(|node| node.0).collect();

@@ -1,56 +1,37 @@
 //! Long polls and event streams on nodes that do not own the session.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Reply, State, Statement};
+use libra_tests::harness::{Profile, Reply, State};
 use reqwest::Method;
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::{assert_succeeded, sql, stub, three_nodes, until_running};
 
-/// Maximum delay between nodes that report the end of a statement.
-const MAX_END_DELAY: Duration = Duration::from_millis(700);
+/// A client that nobody wakes gets its answer after this time, in seconds.
+const WAIT: u64 = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_poll_ends_with_the_statement_on_every_node() -> Result<()> {
+async fn a_long_poll_and_a_submit_that_waits_end_with_the_statement_on_every_node() -> Result<()> {
     let stub = stub().await?;
-    let cluster = three_nodes(&stub).start().await?;
-    for asked in cluster.ids() {
-        let running = cluster
-            .api(asked)?
-            .submit("default", &sql("delay_ms=1500"))
-            .await?;
-        let polls = cluster.ids().into_iter().map(|id| {
-            let (api, job) = (cluster.api(id).cloned(), running.job_id.clone());
-            async move {
-                let reply = api?.get(&format!("statements/{job}?wait=30")).await?;
-                Ok::<_, anyhow::Error>((reply.json::<Statement>(&[200])?, reply.at))
-            }
-        });
-        let ended = try_join_all(polls).await?;
-        let first = ended.iter().map(|(_, at)| *at).min().context("no poll")?;
-        for (statement, at) in &ended {
-            assert_succeeded(statement);
-            ensure!(*at - first < MAX_END_DELAY, "told {:?} later", *at - first);
+    let cluster = three_nodes(&stub).profile(Profile::Patient).start().await?;
+    let (apis, before_the_wait_ends) = (cluster.apis(), Duration::from_secs(WAIT / 2));
+    for api in &apis {
+        let running = api.submit("default", &sql("delay_ms=1500")).await?;
+        let path = format!("statements/{}?wait={WAIT}", running.job_id);
+        let polls = try_join_all(apis.iter().map(|api| api.get(&path)));
+        for reply in timeout(before_the_wait_ends, polls).await?? {
+            assert_succeeded(&reply.json(&[200])?);
         }
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_submit_that_waits_is_answered_with_the_end_on_every_node() -> Result<()> {
-    let stub = stub().await?;
-    let cluster = three_nodes(&stub).start().await?;
-    for id in cluster.ids() {
-        let began = Instant::now();
-        let reply = cluster
-            .api(id)?
-            .try_submit("default", &sql("delay_ms=800"), 30)
-            .await?;
-        assert_succeeded(&reply.json(&[200])?);
-        ensure!(began.elapsed() < Duration::from_millis(800) + MAX_END_DELAY * 3);
+        let submit = sql("delay_ms=300");
+        let submitted = timeout(
+            before_the_wait_ends,
+            api.try_submit("default", &submit, WAIT),
+        );
+        assert_succeeded(&submitted.await??.json(&[200])?);
     }
     Ok(())
 }
@@ -73,10 +54,10 @@ fn events(reply: &Reply) -> Vec<(String, String)> {
 async fn every_node_streams_the_events_of_a_statement_and_resumes_anothers_stream() -> Result<()> {
     let stub = stub().await?;
     stub.configure(json!({"progress_interval_ms": 100})).await?;
-    let cluster = three_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).profile(Profile::Patient).start().await?;
     let owner = cluster.owner_of("default").await?;
     let api = cluster.api(owner)?;
-    let running = api.submit("default", &sql("delay_ms=2500")).await?;
+    let running = api.submit("default", &sql("delay_ms=5000")).await?;
     until_running(&stub, &running).await?;
     let path = format!("sessions/default/statements/{}/events", running.job_id);
     let streams = cluster.ids().into_iter().map(|id| {

@@ -1,4 +1,5 @@
-//! Failover with a stub instead of Spark. Nodes die, pause and restart: their sessions move, and statements continue.
+//! Failover with a stub instead of Spark. Nodes die and restart: their sessions move, and statements continue.
+//! The simulation checks how long that takes. It also cuts links and delays nodes, as `libra-chaos` does.
 //!
 //! **Invariant:** the stub's ledger counts what ran. No statement runs twice, whatever happens.
 #![expect(
@@ -17,24 +18,16 @@ mod intents;
 mod kills;
 mod lost_clients;
 mod many;
-mod paused;
 mod rolling;
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Cluster, Statement};
+use libra_tests::harness::{Api, Cluster, Statement, until_some};
 use libra_tests::scene::{
     TIME_LIMIT, nothing_ran_twice, repeats, session_owned_by, sql, stub, succeeded, three_nodes,
     until_running,
 };
 
-/// Goal for the time from a kill until all statements and requests continue, at the 99th percentile.
-const FAILOVER_GOAL: Duration = Duration::from_millis(2_500);
-/// Extra time for a machine that is busy with other tests.
-const BUSY_MACHINE_ALLOWANCE: Duration = Duration::from_secs(3);
-
-/// Role of the node that the test kills or pauses.
+/// Role of the node that the test kills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     /// Owner of the session, but not the leader.
@@ -62,12 +55,22 @@ async fn session_and_victim(cluster: &Cluster, role: Role) -> Result<(String, u6
     Ok((session, victim))
 }
 
+/// Waits until the statement has ended. Asks again after a 503, because an election can take long on a busy machine.
+async fn until_ended(api: &Api, job: &str) -> Result<Statement> {
+    until_some("the statement to end", TIME_LIMIT, || async {
+        let reply = api.get(&format!("statements/{job}?wait=5")).await?;
+        let seen = (reply.status != 503).then(|| reply.json::<Statement>(&[200]));
+        Ok(seen.transpose()?.filter(|it| it.state.has_ended()))
+    })
+    .await
+}
+
 /// Waits at each of these nodes until the statement has ended. Checks that it succeeded, and that all nodes
 /// show the same.
 async fn until_succeeded(cluster: &Cluster, at: &[u64], job: &str) -> Result<Statement> {
     let mut last = None;
     for id in at {
-        let ended = cluster.api(*id)?.ended(job, TIME_LIMIT).await?;
+        let ended = until_ended(cluster.api(*id)?, job).await?;
         succeeded(&ended)?;
         if let Some(last) = &last {
             ensure!(*last == ended, "node {id} shows {ended:?}, not {last:?}");
@@ -75,28 +78,4 @@ async fn until_succeeded(cluster: &Cluster, at: &[u64], job: &str) -> Result<Sta
         last = Some(ended);
     }
     last.ok_or_else(|| anyhow::anyhow!("nobody was asked"))
-}
-
-/// Lists statements at each node in turn until `until`. Returns the longest response time, which includes one
-/// retry at the next node.
-async fn longest_response_time(cluster: &Cluster, until: Instant) -> Result<Duration> {
-    let ids = cluster.running();
-    let mut longest = Duration::ZERO;
-    let mut turn = 0;
-    while Instant::now() < until {
-        let began = Instant::now();
-        let first = cluster.api(ids[turn % ids.len()])?;
-        let second = cluster.api(ids[(turn + 1) % ids.len()])?;
-        let path = "statements?limit=20";
-        let served = first
-            .get(path)
-            .await
-            .is_ok_and(|reply| reply.status.is_success());
-        if !served {
-            second.get(path).await?.expect(&[200])?;
-        }
-        longest = longest.max(began.elapsed());
-        turn += 1;
-    }
-    Ok(longest)
 }

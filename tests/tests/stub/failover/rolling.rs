@@ -1,7 +1,5 @@
 //! One node after another is stopped with SIGTERM and started again, while clients work.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Result, ensure};
 use libra_tests::kill::RetryingClients;
 
@@ -10,8 +8,6 @@ use super::{
 };
 
 const CLIENTS: usize = 6;
-/// Time limit for a node to hand over its sessions and end.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<()> {
@@ -31,26 +27,12 @@ async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<(
     let load = RetryingClients::begin(&cluster.apis(), CLIENTS, true);
     for id in cluster.ids() {
         load.until_each_client_progressed(TIME_LIMIT).await?;
-        let asked = Instant::now();
         let status = cluster.terminate(id).await?;
-        println!("node {id} left with {status} after {:.2?}", asked.elapsed());
         ensure!(status.success(), "{status}");
-        ensure!(asked.elapsed() < SHUTDOWN_TIMEOUT);
         load.until_each_client_progressed(TIME_LIMIT).await?;
         cluster.restart(id).await?;
     }
-    let met = load.finish().await?;
-    println!(
-        "{} requests, {} retried, {} statements; p50 {:.2?}, p99 {:.2?}, max {:.2?}",
-        met.requests,
-        met.retried,
-        met.succeeded,
-        met.quantile(0.5),
-        met.quantile(0.99),
-        met.quantile(1.0)
-    );
-    assert_eq!(met.failed, Vec::<String>::new());
-    assert_eq!(met.wrong, Vec::<String>::new());
+    crate::finish_load(load).await?;
     for job in &long {
         until_succeeded(&cluster, &cluster.ids(), &job.job_id).await?;
     }
@@ -64,11 +46,9 @@ async fn a_node_that_leaves_gives_its_sessions_up_before_it_is_gone() -> Result<
     let mut cluster = three_nodes(&stub).isolated(12).start().await?;
     for n in 0..9 {
         let session = format!("user-{n}");
-        let ended = cluster
-            .any()?
-            .run(&session, &sql("rows=1"), TIME_LIMIT)
-            .await?;
-        super::succeeded(&ended)?;
+        // A node that waits for its statements would never leave.
+        let running = cluster.any()?.submit(&session, &sql("hang")).await?;
+        until_running(&stub, &running).await?;
     }
     let leaving = cluster.leader().await?;
     ensure!(cluster.terminate(leaving).await?.success());

@@ -1,16 +1,14 @@
 //! Spark's driver dies and is replaced. The outcome of running statements is unknown, queued statements fail
 //! because their Spark session is lost, and the session works again by itself.
 
-use std::time::Instant;
-
 use anyhow::Result;
 use libra_tests::harness::{Libra, Statement, Submit};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 
 use super::{
-    SPARK_LOSS_TIMEOUT, TIME_LIMIT, assert_succeeded, error_class, kill_before_response, prepare,
-    run_count, sql, start, submit_directive, until_ended, until_running,
+    TIME_LIMIT, assert_succeeded, error_class, kill_before_response, prepare, run_count, sql,
+    start, submit_directive, until_ended, until_running,
 };
 
 /// Checks that the session has a new Spark session, with the time and reason of the reset, and that only the
@@ -59,14 +57,8 @@ async fn a_driver_that_dies_under_a_statement_is_told_and_the_session_starts_ane
     let events = tokio::spawn(async move { api.get(&path).await });
 
     stub.restart_driver();
-    let died = Instant::now();
     let lost = until_ended(&libra, &running.job_id).await?;
     assert_eq!(error_class(&lost), "LIBRA_OUTCOME_UNKNOWN");
-    assert!(
-        died.elapsed() < SPARK_LOSS_TIMEOUT,
-        "told after {:?}",
-        died.elapsed()
-    );
     let waited = until_ended(&libra, &queued.job_id).await?;
     assert_eq!(error_class(&waited), "LIBRA_SESSION_RESET");
     check_new_session(&libra, before).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use libra_tests::stub::engine::Settings;
 
-use super::{TIME_LIMIT, assert_succeeded, sql, start, wait_for};
+use super::{TIME_LIMIT, assert_succeeded, sleep_for, sql, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_session_outlives_sparks_own_timeout() -> Result<()> {
@@ -17,7 +17,7 @@ async fn an_idle_session_outlives_sparks_own_timeout() -> Result<()> {
     let (_stub, libra) = start(impatient, 2).await?;
     let first = libra.api.run("default", &sql("rows=3"), TIME_LIMIT).await?;
     assert_succeeded(&first);
-    wait_for(Duration::from_secs(5)).await?;
+    sleep_for(Duration::from_secs(5)).await;
     let second = libra.api.run("default", &sql("rows=3"), TIME_LIMIT).await?;
     assert_succeeded(&second);
     assert_eq!(second.spark_session_id, first.spark_session_id);

@@ -11,7 +11,7 @@ use libra_tests::stub::net::Mode;
 
 use super::{
     FAILPOINTS, TIME_LIMIT, error_class, kill_at, kill_before_response, outcome, prepare,
-    run_count, until_dead, until_ended, wait_for,
+    run_count, sleep_for, until_dead, until_ended,
 };
 
 const NEVER_ENDS: &str = "hang";
@@ -53,7 +53,7 @@ async fn check_dropped(settings: Settings, directive: &str, wanted: &str) -> Res
     .await?;
     if succeeds {
         // Spark keeps an ended operation until no client has been attached for a while.
-        wait_for(Duration::from_millis(1_500)).await?;
+        sleep_for(Duration::from_millis(1_500)).await;
     }
 
     libra.start().await?;

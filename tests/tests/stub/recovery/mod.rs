@@ -12,17 +12,16 @@ mod permanent;
 mod restarts;
 mod retention;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, Marker, State, Statement, Submit, until, until_some};
+use libra_tests::harness::{Libra, State, Statement, sleep_for, until, until_some};
+use libra_tests::scene::{TIME_LIMIT, sql};
 use libra_tests::stub::engine::{Outcome, Settings};
 use libra_tests::stub::server::StubSpark;
 
-/// Time limit for everything that should be quick, even on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(40);
-/// Maximum time from the loss of Spark until its statement fails.
-const SPARK_LOSS_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::assert_succeeded;
+
 const FAILPOINTS: &str = "FAILPOINTS";
 
 /// Starts a stub, and prepares a coordinator without starting it.
@@ -39,11 +38,6 @@ async fn start(settings: Settings, slots: usize) -> Result<(StubSpark, Libra)> {
     let (stub, mut libra) = prepare(settings, slots).await?;
     libra.start().await?;
     Ok((stub, libra))
-}
-
-/// A statement with a directive for the stub and a unique marker.
-fn sql(directive: &str) -> Submit {
-    Submit::sql(format!("/* stub: {directive} */ SELECT {}", Marker::new()))
 }
 
 async fn submit_directive(libra: &Libra, directive: &str) -> Result<Statement> {
@@ -99,16 +93,8 @@ async fn until_sent(libra: &Libra, statement: &Statement) -> Result<()> {
         Ok(seen.state == State::Running)
     })
     .await?;
-    wait_for(Duration::from_millis(500)).await
-}
-
-/// Waits for this time.
-async fn wait_for(time: Duration) -> Result<()> {
-    let began = Instant::now();
-    until("time to pass", TIME_LIMIT, || async {
-        Ok(began.elapsed() > time)
-    })
-    .await
+    sleep_for(Duration::from_millis(500)).await;
+    Ok(())
 }
 
 /// How often the stub ran a statement.
@@ -155,9 +141,4 @@ async fn until_ended(libra: &Libra, job: &str) -> Result<Statement> {
 fn error_class(statement: &Statement) -> &str {
     assert_eq!(statement.state, State::Failed, "{statement:?}");
     statement.error_class().unwrap_or_default()
-}
-
-#[track_caller]
-fn assert_succeeded(statement: &Statement) {
-    assert_eq!(statement.state, State::Succeeded, "{:?}", statement.error);
 }

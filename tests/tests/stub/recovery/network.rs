@@ -9,8 +9,8 @@ use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::net::Mode;
 
 use super::{
-    SPARK_LOSS_TIMEOUT, TIME_LIMIT, assert_succeeded, error_class, outcome, prepare, run_count,
-    start, submit_directive, until_ended, until_reconnecting, until_running, until_sent,
+    TIME_LIMIT, assert_succeeded, error_class, outcome, prepare, run_count, start,
+    submit_directive, until_ended, until_reconnecting, until_running, until_sent,
 };
 
 fn fault(method: Method) -> Fault {
@@ -129,7 +129,7 @@ async fn a_spark_that_refuses_for_3_s_is_gone_and_the_slot_comes_back_with_it() 
     let lost = until_ended(&libra, &running.job_id).await?;
     let told = refused.elapsed();
     assert_eq!(error_class(&lost), "LIBRA_OUTCOME_UNKNOWN");
-    assert!(told < SPARK_LOSS_TIMEOUT, "told after {told:?}");
+    assert!(told < TIME_LIMIT / 2, "told after {told:?}");
     assert!(told > Duration::from_secs(3), "given up after {told:?}");
     let waiting = libra.api.statement(&queued.job_id).await?;
     assert_eq!(waiting.state, State::Queued, "the operation may still run");

@@ -1,8 +1,8 @@
 //! Permanent faults end a statement soon, with the reason. A large result is not a fault.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use libra_tests::harness::{Libra, Statement};
 use libra_tests::stub::engine::{Outcome, Profile, Settings};
 use libra_tests::stub::faults::{Fault, Lose, Method};
@@ -14,7 +14,7 @@ use super::{
     assert_succeeded, error_class, outcome, run_count, start, submit_directive, until, until_ended,
 };
 
-/// Maximum time until a statement with a permanent fault fails.
+/// Time limit until a statement with a permanent fault fails. Retries would take longer.
 const MAX_FAILURE_DELAY: Duration = Duration::from_secs(10);
 
 /// Starts a coordinator with one slot that accepts messages up to 1 MiB.
@@ -64,14 +64,11 @@ async fn a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()>
 async fn a_message_over_the_limit_fails_with_size_and_limit() -> Result<()> {
     // Spark 4.0 cannot split a batch into several messages.
     let (_stub, libra) = small_messages(Profile::Spark40).await?;
-    let began = Instant::now();
     let statement = submit_directive(&libra, "rows=1 row_bytes=2000000 delay_ms=10").await?;
-    let failed = until_ended(&libra, &statement.job_id).await?;
-    ensure!(
-        began.elapsed() < MAX_FAILURE_DELAY,
-        "after {:?}",
-        began.elapsed()
-    );
+    let failed = libra
+        .api
+        .ended(&statement.job_id, MAX_FAILURE_DELAY)
+        .await?;
     assert_eq!(error_class(&failed), "LIBRA_RESULT_LOST");
     let message = message(&failed);
     assert!(message.contains("the limit is: 1048576 bytes"), "{message}");
@@ -101,14 +98,11 @@ async fn refused_credentials_fail_with_their_reason() -> Result<()> {
         Code::Unimplemented,
     ] {
         stub.faults().add(refuse(Method::ExecutePlan, code as i32));
-        let began = Instant::now();
         let statement = submit_directive(&libra, "rows=1").await?;
-        let failed = until_ended(&libra, &statement.job_id).await?;
-        ensure!(
-            began.elapsed() < MAX_FAILURE_DELAY,
-            "after {:?}",
-            began.elapsed()
-        );
+        let failed = libra
+            .api
+            .ended(&statement.job_id, MAX_FAILURE_DELAY)
+            .await?;
         assert_eq!(error_class(&failed), "LIBRA_SPARK_UNREACHABLE", "{code:?}");
         let message = message(&failed);
         assert!(message.contains("refused by a proxy"), "{message}");

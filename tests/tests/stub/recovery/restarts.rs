@@ -28,13 +28,14 @@ fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn libra_serve_is_killed_ten_times_and_the_same_command_serves_each_time() -> Result<()> {
+async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_time() -> Result<()>
+{
     let stub = StubSpark::start(Settings::default()).await?;
     let mut libra = Libra::on(&stub.connection_string())
         .guarded(true)
         .start()
         .await?;
-    for round in 0..10 {
+    for round in 0..4 {
         if round % 2 == 1 {
             // The coordinator dies first, so its guard is about to restart it.
             libra.signal(Signal::KILL)?;

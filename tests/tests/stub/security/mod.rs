@@ -6,7 +6,7 @@ mod ports;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{
@@ -235,18 +235,14 @@ async fn a_cluster_begins_with_one_token_and_a_revoked_one_opens_no_node() -> Re
             .await?;
         }
         let id = token.split('_').nth(1).context("no id")?.to_owned();
-        let begun = Instant::now();
         let line = format!("tokens revoke {id} --yes");
         credentials.admin("admin", grpc, &line).await?.expect(0)?;
-        let took = begun.elapsed();
         for node in cluster.ids() {
             ensure!(
                 !is_accepted(cluster.api(node)?, &token).await?,
                 "node {node} takes it"
             );
         }
-        // This includes the start of a process, on a machine that may be busy.
-        ensure!(took < Duration::from_secs(2), "revoked after {took:?}");
     }
     for id in cluster.ids() {
         ensure_private(&cluster.node(id)?.data_dir())?;

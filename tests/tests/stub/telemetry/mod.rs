@@ -8,13 +8,10 @@ mod metrics;
 mod traces;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Cluster, State, Statement};
+use libra_tests::harness::Cluster;
 use libra_tests::scene::{TIME_LIMIT, session_owned_by, sql, stub, three_nodes, until_running};
 
-#[track_caller]
-fn assert_succeeded(statement: &Statement) {
-    assert_eq!(statement.state, State::Succeeded, "{:?}", statement.error);
-}
+use crate::assert_succeeded;
 
 /// Three nodes with different roles: the leader, the owner of `session`, and the receiver of requests.
 struct Roles {

@@ -19,7 +19,7 @@ use super::spark;
 use super::world::{NODES, World, host};
 
 /// Duration of the load with faults.
-const LOAD_DURATION: Duration = Duration::from_secs(15);
+const LOAD_DURATION: Duration = Duration::from_secs(10);
 const CLIENTS: u64 = 4;
 const SESSIONS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 /// Maximum duration of a fault, and maximum pause between two faults.

@@ -3,6 +3,7 @@
 //!
 //! `SEED=7` runs this seed in the test's own process. `SEEDS=100` runs this many seeds.
 
+mod deadlines;
 mod faults;
 mod lost_spark;
 mod net;
@@ -17,69 +18,40 @@ mod writes;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use libra_proto::safety::Safety;
-use scenarios as on;
 use seeds::{play, process, story_of};
 
 /// Number of seeds within which a test must detect a missing safety check.
 const MAX_SEEDS: u64 = 3;
 
-#[test]
-fn the_leader_is_cut_off() -> Result<()> {
-    play("the_leader_is_cut_off", on::the_leader_is_cut_off)
+/// Makes a test of each script, with the script's name.
+macro_rules! scripts {
+    ($($module:ident::$name:ident,)*) => {$(
+        #[test]
+        fn $name() -> Result<()> {
+            play(stringify!($name), $module::$name)
+        }
+    )*};
 }
 
-#[test]
-fn the_owner_crashes() -> Result<()> {
-    play("the_owner_crashes", on::the_owner_crashes)
-}
-
-#[test]
-fn the_owner_is_cut_off_both_ways() -> Result<()> {
-    let name = "the_owner_is_cut_off_both_ways";
-    play(name, on::the_owner_is_cut_off_both_ways)
-}
-
-#[test]
-fn the_owner_is_not_heard() -> Result<()> {
-    play("the_owner_is_not_heard", on::the_owner_is_not_heard)
-}
-
-#[test]
-fn the_owner_does_not_hear() -> Result<()> {
-    play("the_owner_does_not_hear", on::the_owner_does_not_hear)
-}
-
-#[test]
-fn spark_is_cut_off() -> Result<()> {
-    play("spark_is_cut_off", on::spark_is_cut_off)
-}
-
-#[test]
-fn spark_servers_die() -> Result<()> {
-    play("spark_servers_die", lost_spark::spark_servers_die)
-}
-
-#[test]
-fn the_power_fails() -> Result<()> {
-    play("the_power_fails", on::the_power_fails)
-}
-
-#[test]
-fn a_cancelled_write_writes_nothing() -> Result<()> {
-    let name = "a_cancelled_write_writes_nothing";
-    play(name, writes::writes_are_stopped)
-}
-
-#[test]
-fn a_cancelled_write_writes_nothing_though_spark_is_cut_off() -> Result<()> {
-    let name = "a_cancelled_write_writes_nothing_though_spark_is_cut_off";
-    play(name, writes::writes_are_stopped_without_spark)
-}
-
-#[test]
-fn a_cancelled_write_writes_nothing_though_its_owner_crashes() -> Result<()> {
-    let name = "a_cancelled_write_writes_nothing_though_its_owner_crashes";
-    play(name, writes::writes_are_stopped_as_the_owner_crashes)
+scripts! {
+    deadlines::promised_times_hold,
+    faults::random_faults,
+    faults::random_reports,
+    lost_spark::spark_servers_die,
+    safeties::a_leader_with_sessions_is_cut_off,
+    safeties::a_session_moves_again_and_again,
+    safeties::an_owner_dies_after_the_end,
+    safeties::more_is_submitted_than_may_run,
+    safeties::the_clock_is_set_back,
+    scenarios::spark_is_cut_off,
+    scenarios::the_leader_is_cut_off,
+    scenarios::the_owner_crashes,
+    scenarios::the_owner_does_not_hear,
+    scenarios::the_owner_is_cut_off_both_ways,
+    scenarios::the_owner_is_not_heard,
+    scenarios::the_power_fails,
+    writes::a_cancelled_write_writes_nothing_though_its_owner_crashes,
+    writes::a_cancelled_write_writes_nothing_though_spark_is_cut_off,
 }
 
 #[test]
@@ -96,45 +68,6 @@ fn the_same_seed_is_the_same_run() -> Result<()> {
         "seed 8 tells that of 7"
     );
     Ok(())
-}
-
-#[test]
-fn random_faults() -> Result<()> {
-    play("random_faults", faults::random_faults)
-}
-
-#[test]
-fn random_reports() -> Result<()> {
-    play("random_reports", faults::random_reports)
-}
-
-#[test]
-fn a_session_moves_again_and_again() -> Result<()> {
-    let name = "a_session_moves_again_and_again";
-    play(name, safeties::a_session_moves_again_and_again)
-}
-
-#[test]
-fn an_owner_dies_after_the_end() -> Result<()> {
-    let name = "an_owner_dies_after_the_end";
-    play(name, safeties::an_owner_dies_after_the_end)
-}
-
-#[test]
-fn the_clock_is_set_back() -> Result<()> {
-    play("the_clock_is_set_back", safeties::the_clock_is_set_back)
-}
-
-#[test]
-fn a_leader_with_sessions_is_cut_off() -> Result<()> {
-    let name = "a_leader_with_sessions_is_cut_off";
-    play(name, safeties::a_leader_with_sessions_is_cut_off)
-}
-
-#[test]
-fn more_is_submitted_than_may_run() -> Result<()> {
-    let name = "more_is_submitted_than_may_run";
-    play(name, safeties::more_is_submitted_than_may_run)
 }
 
 /// Tests the tests: with each safety check turned off, a test must fail for one of the first seeds.

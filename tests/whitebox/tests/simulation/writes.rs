@@ -27,20 +27,19 @@ const SPARK_SETTLES_WITHIN: Duration = Duration::from_secs(10);
 /// The fault of the session's owner.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Meanwhile {
-    Nothing,
     SparkIsCutOff,
     TheOwnerCrashes,
 }
 
-pub(crate) async fn writes_are_stopped(world: World) -> Result<()> {
-    writes(world, Meanwhile::Nothing).await
-}
-
-pub(crate) async fn writes_are_stopped_without_spark(world: World) -> Result<()> {
+pub(crate) async fn a_cancelled_write_writes_nothing_though_spark_is_cut_off(
+    world: World,
+) -> Result<()> {
     writes(world, Meanwhile::SparkIsCutOff).await
 }
 
-pub(crate) async fn writes_are_stopped_as_the_owner_crashes(world: World) -> Result<()> {
+pub(crate) async fn a_cancelled_write_writes_nothing_though_its_owner_crashes(
+    world: World,
+) -> Result<()> {
     writes(world, Meanwhile::TheOwnerCrashes).await
 }
 
@@ -88,7 +87,6 @@ async fn stopped(world: &World, at: u64, session: &str, number: usize) -> Result
 async fn inject(world: &World, owner: u64, meanwhile: Meanwhile) -> Result<()> {
     sleep(world.moment(SUBMITTED_WITHIN)).await;
     match meanwhile {
-        Meanwhile::Nothing => {}
         Meanwhile::SparkIsCutOff => {
             world.tell("the owner loses Spark");
             turmoil::partition(host(owner), spark::HOST);
@@ -133,7 +131,7 @@ fn check_written_rows(world: &World, record: &StatementRecord) -> Result<()> {
 
 impl World {
     /// Requests a cancel repeatedly until it is acknowledged.
-    async fn cancel(&self, at: u64, job: JobId) -> Result<()> {
+    pub(crate) async fn cancel(&self, at: u64, job: JobId) -> Result<()> {
         let acknowledged = || async {
             let cancelled = self.at(at, move |inside| async move {
                 let caller = inside.service.caller(Instant::now());

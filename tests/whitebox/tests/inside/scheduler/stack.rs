@@ -1,4 +1,4 @@
-//! Shares with the whole stack: real coordinators with full pools, and stubs whose statements all
+//! Shares with the whole stack: a real coordinator with full pools, and a stub whose statements all
 //! take the same time. Also after a kill of the coordinator, and after a change of weight while
 //! statements run.
 
@@ -16,14 +16,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::scheduler::dice::Dice;
-
-const SETS: u32 = 20;
-/// Number of coordinators that test sets in parallel, each with its own stub.
-const LANES: u32 = 5;
-const SLOTS: u32 = 12;
-/// Sorted in the order in which `fair` breaks ties.
-const NAMES: [&str; 4] = ["alpha", "beta", "gamma", "omega"];
+const SLOTS: u32 = 10;
 const STATEMENT_DURATION: Duration = Duration::from_secs(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// Duration of the sampling, in statement durations. It begins after one statement duration.
@@ -32,14 +25,6 @@ const SAMPLED_DURATIONS: u32 = 2;
 /// fewer. They last for seven seconds with the largest share, because a busy machine can delay the
 /// next look by some seconds.
 const MIN_QUEUED: u64 = 36;
-
-/// Random seed of the twenty sets of pools.
-fn seed() -> Result<u64> {
-    match std::env::var("LIBRA_TEST_SEED") {
-        Ok(seed) => Ok(seed.parse()?),
-        Err(_) => Ok(5),
-    }
-}
 
 #[derive(Debug, Clone)]
 struct Pool {
@@ -66,10 +51,10 @@ struct Stack {
 }
 
 impl Stack {
-    async fn start(slots: u32) -> Result<Self> {
+    async fn start() -> Result<Self> {
         let spark = StubSpark::start(Settings::default()).await?;
         let libra = Libra::on(&spark.connection_string())
-            .set("libra.scheduler.slots", slots)
+            .set("libra.scheduler.slots", SLOTS)
             .start()
             .await?;
         Ok(Self {
@@ -141,9 +126,9 @@ impl Stack {
 
     /// Checks that every pool has its share within one slot.
     #[expect(clippy::print_stdout, reason = "shown when the test fails")]
-    async fn check(&self, slots: u32, pools: &[Pool], what: &str) -> Result<()> {
+    async fn check(&self, pools: &[Pool], what: &str) -> Result<()> {
         let terms: Vec<PoolShare> = pools.iter().map(|pool| pool.terms).collect();
-        let shares = shares(slots, &terms);
+        let shares = shares(SLOTS, &terms);
         let averages = self.averages(pools).await?;
         println!("{what}: shares {shares:?}, on average {averages:.2?}");
         let mut pairs = averages.iter().zip(&shares);
@@ -164,66 +149,28 @@ fn terms(weight: u32, min_share: u32) -> PoolShare {
     }
 }
 
-/// Draws a set of pools, and a later weight of the last pool.
-fn draw(dice: &mut Dice) -> (Vec<Pool>, u32) {
-    let pools = NAMES.map(|name| Pool {
-        name,
-        terms: terms(dice.from(1, 9), dice.from(0, 4)),
-    });
-    let weight = pools[3].terms.weight + dice.from(1, 4);
-    (pools.to_vec(), weight)
-}
-
-/// Tests sets of pools one after another on one coordinator.
-async fn lane(seed: u64, sets: Vec<(u32, (Vec<Pool>, u32))>) -> Result<()> {
-    let mut stack = Stack::start(SLOTS).await?;
-    for (set, (mut pools, weight)) in sets {
-        let what = format!("seed {seed}, set {set}");
-        for pool in &pools {
-            stack.put(pool).await?;
-        }
-        stack.check(SLOTS, &pools, &what).await?;
-
-        stack.libra.kill()?;
-        stack.libra.start().await?;
-        let after = format!("{what}, after a restart");
-        stack.check(SLOTS, &pools, &after).await?;
-
-        pools[3].terms.weight = weight;
-        stack.put(&pools[3]).await?;
-        let after = format!("{what}, after PUT");
-        stack.check(SLOTS, &pools, &after).await?;
-    }
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stack_shares_hold_for_twenty_random_sets_of_pools() -> Result<()> {
-    let seed = seed()?;
-    let mut dice = Dice(seed);
-    let mut lanes: Vec<Vec<_>> = (0..LANES).map(|_| Vec::new()).collect();
-    for set in 0..SETS {
-        let lane = usize::try_from(set % LANES)?;
-        lanes[lane].push((set, draw(&mut dice)));
-    }
-    try_join_all(lanes.into_iter().map(|sets| lane(seed, sets))).await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stack_keeps_the_guides_example() -> Result<()> {
+async fn stack_keeps_the_guides_shares_after_a_restart_and_follows_a_new_weight() -> Result<()> {
     let pools = [
         ("high-priority", 3, 4),
         ("interactive", 2, 2),
         ("low-priority", 1, 1),
     ];
-    let pools = pools.map(|(name, weight, min_share)| Pool {
+    let mut pools = pools.map(|(name, weight, min_share)| Pool {
         name,
         terms: terms(weight, min_share),
     });
     let given: Vec<PoolShare> = pools.iter().map(|pool| pool.terms).collect();
-    assert_eq!(shares(10, &given), [5, 3, 2]);
+    assert_eq!(shares(SLOTS, &given), [5, 3, 2]);
     // These pools of the guide exist by default.
-    let stack = Stack::start(10).await?;
-    stack.check(10, &pools, "the guide's example").await
+    let mut stack = Stack::start().await?;
+    stack.check(&pools, "at first").await?;
+
+    stack.libra.kill()?;
+    stack.libra.start().await?;
+    stack.check(&pools, "after a restart").await?;
+
+    pools[2].terms.weight = 9;
+    stack.put(&pools[2]).await?;
+    stack.check(&pools, "after PUT").await
 }

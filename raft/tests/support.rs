@@ -8,7 +8,7 @@ use libra_proto::registry::{Command, PoolRecord, PutPool, SchedulingMode, Submit
 use libra_proto::types::NodeId;
 use libra_raft::{DiskPolicy, Handle, Node, Options};
 
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
 /// Options for a data directory, without a check of the free space.
 pub(crate) fn options(dir: &Path) -> Options {
