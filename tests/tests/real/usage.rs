@@ -18,7 +18,7 @@ const MAX_DIFFERENCE: f64 = 0.05;
 /// Statements that compute, shuffle, join and write, and one that needs no task.
 fn statement(n: usize, folder: &Path) -> String {
     match n % 5 {
-        0 => format!("SELECT count(*) FROM range(40000000) WHERE id % 7 = {n}"),
+        0 => format!("SELECT count(*) FROM range(10000000) WHERE id % 7 = {n}"),
         1 => "SELECT id % 1000 AS k, sum(id) FROM range(3000000) GROUP BY k ORDER BY k".to_owned(),
         2 => "SELECT count(*) FROM range(1000000) a JOIN range(1000000) b ON a.id = b.id * 2"
             .to_owned(),

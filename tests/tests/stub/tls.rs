@@ -118,8 +118,7 @@ async fn a_running_cluster_changes_to_tls_and_no_request_fails() -> Result<()> {
             cluster.restart(id).await?;
         }
         load.until_each_client_progressed(TIME_LIMIT).await?;
-        let met = load.finish().await?;
-        assert_eq!((met.failed, met.wrong), (Vec::new(), Vec::new()));
+        crate::finish_load(load).await?;
     }
     nothing_ran_twice(&stub).await?;
     let plain = Api::new(&cluster.api(1)?.base().replace("https", "http"))?;

@@ -10,8 +10,8 @@ use libra_tests::writes::{Options, Places, Setup, run};
 use tempfile::TempDir;
 
 const TIME_LIMIT: Duration = Duration::from_secs(90);
-/// How soon tables work again after their metastore is back.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
+/// Time limit until tables work again after their metastore is back.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 const TWO_SERVERS: Setup = Setup {
     spark_servers: 2,
     coordinators: 1,

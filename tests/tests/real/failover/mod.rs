@@ -1,12 +1,8 @@
 //! Failover of three nodes with a real Spark. Spark itself counts what it ran.
 //!
-//! Needs what `tests/run real` provides. Tests named `long_*` run only by `tests/run long`.
+//! Needs what `tests/run` provides.
 //!
 //! **Invariant:** all tests share one real Spark. Markers in the plans distinguish their executions.
-#![expect(
-    clippy::print_stdout,
-    reason = "shown by the test runner when a test fails, or when it is asked for"
-)]
 
 mod all;
 mod bytes;

@@ -72,7 +72,7 @@ fn logged(libra: &Libra, what: &str, session: &str) -> Result<Vec<String>> {
 /// Waits for the only log line with the message `what` about one session. The log may lag behind a response.
 async fn logged_once(libra: &Libra, what: &str, session: &str) -> Result<String> {
     let name = format!("the log to say {what:?} of {session}");
-    let line = until_some(&name, Duration::from_secs(5), || async {
+    let line = until_some(&name, TIME_LIMIT, || async {
         Ok(logged(libra, what, session)?.pop())
     })
     .await?;

@@ -1,7 +1,7 @@
 //! The basic functions on a real Spark: one coordinator in SHARED mode, from REST to Spark and back.
 //!
 //! Needs what `tests/run real` provides: `LIBRA_TEST_SPARK`, `LIBRA_TEST_SPARK_UI`, `SPARK_HOME`
-//! and the built binary `libra`. Tests named `long_*` run only by `tests/run long`.
+//! and the built binary `libra`.
 //!
 //! **Invariant:** Spark's own record proves that a statement ran once.
 

@@ -28,7 +28,7 @@ mod waiting;
 mod wiped;
 
 use libra_tests::scene::{
-    TIME_LIMIT, nothing_ran_twice, repeats, session_owned_by, sql, stub, three_nodes, until_running,
+    TIME_LIMIT, nothing_ran_twice, session_owned_by, sql, stub, three_nodes, until_running,
 };
 
 use crate::assert_succeeded;

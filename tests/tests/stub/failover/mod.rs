@@ -2,10 +2,6 @@
 //! The simulation checks how long that takes. It also cuts links and delays nodes, as `libra-chaos` does.
 //!
 //! **Invariant:** the stub's ledger counts what ran. No statement runs twice, whatever happens.
-#![expect(
-    clippy::print_stdout,
-    reason = "shown by the test runner when a test fails, or when it is asked for"
-)]
 
 mod all;
 mod batches;

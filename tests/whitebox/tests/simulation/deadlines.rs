@@ -6,7 +6,6 @@ use anyhow::{Result, ensure};
 use libra_proto::registry::{StatementRecord, StatementState};
 use tokio::time::Instant;
 
-use super::safeties::refuses_to_read;
 use super::scenarios::others;
 use super::world::World;
 
@@ -72,6 +71,8 @@ pub(crate) async fn promised_times_hold(world: World) -> Result<()> {
 
     world.crash(next).await;
     let since = Instant::now();
-    refuses_to_read(&world, rest[usize::from(rest[0] == next)], job).await?;
+    let last = rest[usize::from(rest[0] == next)];
+    let read = world.read(last, job).await?;
+    ensure!(read.is_err(), "a read without a quorum: {read:?}");
     within("the refusal", since, REFUSAL)
 }
