@@ -5,10 +5,10 @@
 //! - [`session`]: one actor per session; [`statement`]: one running statement.
 //! - [`lease`]: node leases, and the detection of failed nodes.
 //! - [`handover`]: moves a session to another node.
-//! - [`scheduler`]: grants slots to waiting statements, by the rules of [`fair`].
+//! - [`scheduler`]: assigns slots to waiting statements, by the rules of [`fair`].
 //! - [`reaper`]: enforces timeouts and retention.
 //! - [`spark`]: the Spark Connect client.
-//! - [`watchdog`]: ends the process if a task panics that no actor supervises.
+//! - [`panic_exit`]: ends the process if a task panics that no actor supervises.
 //! - [`ports`]: traits for the registry, the result store and other services.
 //!
 //! **Invariant:** this crate does not depend on consensus, disk access or an HTTP server. It uses them only
@@ -23,6 +23,7 @@ pub mod fair;
 pub mod handover;
 mod leader;
 pub mod lease;
+pub mod panic_exit;
 pub mod ports;
 mod pump;
 pub mod reaper;
@@ -33,7 +34,6 @@ pub mod session;
 pub mod spark;
 pub mod statement;
 pub mod supervisor;
-pub mod watchdog;
 
 pub use dial::Dial;
-pub use registry_clock::Estimate;
+pub use registry_clock::ClockEstimate;

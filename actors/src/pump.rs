@@ -5,8 +5,8 @@ use ractor::{ActorRef, Message};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
+use crate::panic_exit::exit_on_panic;
 use crate::ports::{Feed, RegistryPort};
-use crate::watchdog::exit_on_panic;
 
 /// Dropping this value tells the pump that the actor has handled the batch.
 #[derive(Debug)]

@@ -16,14 +16,14 @@ use crate::ports::RegistryPort;
 /// The estimated registry clock of one node, shared by its actors.
 pub(crate) struct RegistryClock {
     registry: Arc<dyn RegistryPort>,
-    estimate: Mutex<Estimate>,
+    estimate: Mutex<ClockEstimate>,
 }
 
 impl RegistryClock {
     /// Creates a clock that starts at the last registry time that this node has seen. Call this only after
     /// this node has caught up with the registry.
     pub(crate) fn new(registry: Arc<dyn RegistryPort>) -> Self {
-        let estimate = Estimate {
+        let estimate = ClockEstimate {
             clock_ms: registry.clock_ms(),
             uptime_ms: registry.uptime_ms(),
         };
@@ -45,14 +45,14 @@ impl RegistryClock {
 /// The registry time and the uptime from which the estimate is calculated. Both are updated when the registry
 /// clock is ahead of the estimate.
 #[derive(Debug, Clone, Copy)]
-pub struct Estimate {
+pub struct ClockEstimate {
     /// Registry time at the last update, in ms since the Unix epoch.
     pub clock_ms: u64,
     /// Uptime of this machine at the last update, in ms.
     pub uptime_ms: u64,
 }
 
-impl Estimate {
+impl ClockEstimate {
     /// The estimated registry time, in ms since the Unix epoch. `clock_ms` is the registry clock on this node,
     /// and `uptime_ms` the uptime of this machine.
     pub fn now_ms(&mut self, clock_ms: u64, uptime_ms: u64) -> u64 {
@@ -84,7 +84,7 @@ mod tests {
             ("it goes on from there", 9_000, 650, 9_100),
             ("the machine slept", 9_000, 60_550, 69_000),
         ];
-        let mut estimate = Estimate {
+        let mut estimate = ClockEstimate {
             clock_ms: 1_000,
             uptime_ms: 50,
         };

@@ -3,4 +3,4 @@
 //! **Invariant:** only fuzz targets call these functions, which never panic.
 
 pub use libra_rest::fuzz::{accept, bodies, query};
-pub use libra_results::fuzz::{arrow, result_file, result_file_seed, variant};
+pub use libra_storage::fuzz::{arrow, result_file, result_file_seed, variant};

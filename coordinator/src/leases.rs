@@ -17,8 +17,8 @@ use libra_proto::registry::Unreachable;
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::NodeId;
 use libra_raft::{Handle, Sender};
-use libra_results::peer::{Contacts, PeerIdentity, Peers, Silence};
 use libra_service::NodeWatch;
+use libra_storage::peer::{Contacts, PeerIdentity, Peers, Silence};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout};
@@ -101,7 +101,7 @@ impl NodeLeases {
         }
     }
 
-    /// Handles the crash report of a node's guard: moves the node's sessions at once, if that is safe, and elects
+    /// Handles the crash report of a node's watchdog: moves the node's sessions at once, if that is safe, and elects
     /// another leader if the crashed node was the leader.
     pub(crate) async fn on_crash(
         &self,

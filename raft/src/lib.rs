@@ -38,10 +38,7 @@ pub use lock::DirLock;
 pub use metrics::{Formation, Member, Role, Status};
 pub use network::connector::{Connector, Dial, Dialer, InvalidAddress, endpoint};
 pub use node::Node;
-pub use options::{
-    DiskPolicy, FATAL_EXIT_STATUS, FatalHook, MAX_STATEMENT_BYTES, Options, SnapshotPolicy,
-    comparable_address,
-};
+pub use options::{DiskPolicy, FATAL_EXIT_STATUS, FatalHook, Options, SnapshotPolicy};
 pub use service::{RaftService, Sender, Service};
 pub use store::{NewestSyncs, SyncTimes};
 pub use succession::Predecessor;

@@ -25,7 +25,7 @@ use crate::network::peers::Peers;
 use crate::options::{Options, SnapshotPolicy};
 use crate::service::{self, RaftService};
 use crate::store::Raft;
-use crate::store::backing::Backing;
+use crate::store::backend::StorageBackend;
 use crate::store::snapshot_dir::SnapshotDir;
 use crate::store::state_machine::{SharedRegistry, StateMachine};
 use crate::store::stats::LogStats;
@@ -85,20 +85,23 @@ impl Node {
         Self::run(options, connector, opened?).await
     }
 
-    /// Starts a node that stores its log on `backing`. All other files are in the node's data directory.
-    pub async fn start_on(options: Options, backing: Arc<dyn Backing>) -> Result<Self, StartError> {
+    /// Starts a node that stores its log on `backend`. All other files are in the node's data directory.
+    pub async fn start_on(
+        options: Options,
+        backend: Arc<dyn StorageBackend>,
+    ) -> Result<Self, StartError> {
         let connector = over_tcp(&options);
-        Self::start_on_with(options, backing, connector).await
+        Self::start_on_with(options, backend, connector).await
     }
 
     /// Like [`Node::start_on`], with a `connector` for connections to other nodes.
     pub async fn start_on_with(
         options: Options,
-        backing: Arc<dyn Backing>,
+        backend: Arc<dyn StorageBackend>,
         connector: Arc<dyn Connector>,
     ) -> Result<Self, StartError> {
         options.validate()?;
-        let opened = store::open_on(&options, backing)?;
+        let opened = store::open_on(&options, backend)?;
         Self::run(options, connector, opened).await
     }
 

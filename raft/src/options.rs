@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::types::NodeId;
+use libra_proto::types::{MAX_STATEMENT_BYTES, NodeId, comparable_address};
 
 use crate::error::{FatalError, StartError};
 use crate::lock::DirLock;
@@ -18,24 +17,10 @@ pub(crate) const MAX_READ_BYTES: u64 = 4 << 20;
 /// Exit status of a node after a fatal failure of its log (`EX_SOFTWARE` of sysexits).
 pub const FATAL_EXIT_STATUS: i32 = 70;
 
-/// Upper bound for the configured maximum length of a statement, in bytes. It is the same on all nodes, because the
-/// leader and its followers must accept every statement that one of them accepts.
-pub const MAX_STATEMENT_BYTES: usize = 8 << 20;
 /// Maximum size of a command without its payload, in bytes. The payload is the text of a statement, or records of a
 /// backup.
 const MAX_COMMAND_OVERHEAD: usize = 1 << 20;
 const MAX_MESSAGE_OVERHEAD: usize = 1 << 20;
-
-/// Normalises a `host:port` for comparisons: host names in lower case and without a final dot, IP addresses in their
-/// usual form. Host names are not resolved.
-pub fn comparable_address(address: &str) -> String {
-    if let Ok(address) = address.parse::<SocketAddr>() {
-        return address.to_string();
-    }
-    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    let host = host.trim_end_matches('.').to_ascii_lowercase();
-    format!("{host}:{port}")
-}
 
 /// Options of a registry node.
 #[derive(Debug, Clone)]

@@ -4,14 +4,14 @@ use std::cmp::Ordering;
 
 use libra_proto::types::JobId;
 
-use super::model::{Contender, Order, PoolShare, compare};
+use super::model::{Contender, PoolShare, SchedulingOrder, compare};
 
-/// Grants up to `free` slots. Returns the statements that get a slot, in the order in which they start. The
-/// pools are compared again before every grant. `contenders` must be sorted by the name of the pool: between
+/// Assigns up to `free` slots. Returns the statements that get a slot, in the order in which they start. The
+/// pools are compared again before every assignment. `contenders` must be sorted by the name of the pool: between
 /// equal pools, the first one gets the slot.
-pub fn grants(order: Order, free: u32, contenders: &[Contender]) -> Vec<JobId> {
+pub fn assignments(order: SchedulingOrder, free: u32, contenders: &[Contender]) -> Vec<JobId> {
     let mut given = vec![0_u32; contenders.len()];
-    let mut granted = Vec::new();
+    let mut assigned = Vec::new();
     for _ in 0..free {
         let open = (0..contenders.len()).filter(|n| next(&contenders[*n], given[*n]).is_some());
         let first = open.min_by(|a, b| {
@@ -22,10 +22,10 @@ pub fn grants(order: Order, free: u32, contenders: &[Contender]) -> Vec<JobId> {
         else {
             break;
         };
-        granted.push(job);
+        assigned.push(job);
         given[pool] += 1;
     }
-    granted
+    assigned
 }
 
 /// Number of slots that each pool gets if no pool ever runs out of waiting statements. The numbers are in the order of
@@ -52,12 +52,12 @@ fn next(contender: &Contender, given: u32) -> Option<JobId> {
 
 /// Compares two pools. Each pair is a pool and the number of its candidates that already have a slot. `Less` means that
 /// pool `a` gets the next slot.
-fn compare_by(order: Order, a: (&Contender, u32), b: (&Contender, u32)) -> Ordering {
+fn compare_by(order: SchedulingOrder, a: (&Contender, u32), b: (&Contender, u32)) -> Ordering {
     let used = |(pool, given): (&Contender, u32)| pool.running.saturating_add(given);
     let oldest =
         |(pool, given): (&Contender, u32)| Some(pool.candidates.get(given as usize)?.oldest);
     match order {
-        Order::Fair => compare((&a.0.share, used(a)), (&b.0.share, used(b))),
-        Order::Fifo => oldest(a).cmp(&oldest(b)),
+        SchedulingOrder::Fair => compare((&a.0.share, used(a)), (&b.0.share, used(b))),
+        SchedulingOrder::Fifo => oldest(a).cmp(&oldest(b)),
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! PURE: no runtime, no clock, no floats.
 //!
-//! **Invariant:** while a slot is free and a pool may start a statement, a slot is granted.
+//! **Invariant:** while a slot is free and a pool may start a statement, a slot is assigned.
 
 pub mod allocate;
 pub mod model;

@@ -7,14 +7,14 @@ use libra_proto::types::{JobId, PoolDemand};
 
 /// Scheduling order, between pools or within one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub enum SchedulingOrder {
     /// The statement that was accepted first starts first.
     Fifo,
     /// The pool or user with the fewest slots, relative to its share, comes first.
     Fair,
 }
 
-impl From<SchedulingMode> for Order {
+impl From<SchedulingMode> for SchedulingOrder {
     fn from(mode: SchedulingMode) -> Self {
         match mode {
             SchedulingMode::Fifo => Self::Fifo,
@@ -48,7 +48,7 @@ impl PoolShare {
     /// How many more slots the pool may take if it holds `running` slots now.
     pub fn room(&self, running: u32) -> u32 {
         self.max_running
-            .map_or(u32::MAX, |most| most.saturating_sub(running))
+            .map_or(u32::MAX, |max| max.saturating_sub(running))
     }
 }
 

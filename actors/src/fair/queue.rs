@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use libra_proto::types::{EntryState, JobId, QueueEntry, SessionId};
 
-use super::model::{Candidate, Order};
+use super::model::{Candidate, SchedulingOrder};
 
 /// Maximum number of empty lanes that the queue keeps (a lane is one user in one session). An empty lane still records
 /// when its last statement started.
@@ -156,7 +156,7 @@ impl Queue {
 
     /// The statements that the pool would start next if it got `max` slots, in the order in which they would
     /// start. Does not change the queue.
-    pub fn head(&mut self, order: Order, max: u32) -> Vec<Candidate> {
+    pub fn head(&mut self, order: SchedulingOrder, max: u32) -> Vec<Candidate> {
         let mut head = Vec::new();
         let mut tried = Vec::new();
         while head.len() < max as usize {
@@ -184,10 +184,10 @@ impl Queue {
         head
     }
 
-    fn first(&self, order: Order) -> Option<(JobId, Arc<LaneKey>)> {
+    fn first(&self, order: SchedulingOrder) -> Option<(JobId, Arc<LaneKey>)> {
         match order {
-            Order::Fifo => self.by_age.first().cloned(),
-            Order::Fair => {
+            SchedulingOrder::Fifo => self.by_age.first().cloned(),
+            SchedulingOrder::Fair => {
                 let (_, user) = self.by_priority.first()?;
                 let (priority, key) = self.users.get(user)?.lanes_by_priority.first()?;
                 Some((priority.next, Arc::clone(key)))

@@ -1,6 +1,6 @@
 //! Leases decide which node may act for its sessions, and when a node counts as failed.
 //!
-//! - On every node, the `keeper` renews the node's [`Lease`] at the leader. The module [`owner`] (the owner of a
+//! - On every node, the `renewer` renews the node's [`Lease`] at the leader. The module [`owner`] (the owner of a
 //!   lease, not of a session) computes when the lease expires. The `fence` of each session actor blocks all actions
 //!   while the lease is expired.
 //! - On the leader, the `detector` receives the renewals, and [`clocks`] decides which nodes are down.
@@ -13,15 +13,15 @@ mod clocks;
 mod detector;
 mod fence;
 mod held;
-mod keeper;
 mod options;
 mod owner;
+mod renewer;
 
 pub use clocks::{Clocks, DownNode, LeaseTiming, Liveness, Member, NodeLiveness, Refusal, Renewal};
 pub use detector::DetectorHandle;
 pub(crate) use detector::detect;
 pub(crate) use fence::{Fence, Owner};
 pub use held::{Lease, LeaseView};
-pub(crate) use keeper::keep;
 pub use options::{Options, Setup};
 pub use owner::{LeasePeriod, OwnerLease};
+pub(crate) use renewer::keep;

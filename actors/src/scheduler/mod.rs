@@ -1,8 +1,8 @@
-//! The scheduler grants the slots of each endpoint to the statements that wait in its pools.
+//! The scheduler assigns the slots of each endpoint to the statements that wait in its pools.
 //!
 //! It has one child actor for each endpoint, the arbiter. Each arbiter has one child actor for each pool. The
 //! scheduler itself only forwards the registry's changes to the arbiters, and restarts them after crashes.
-//! [`crate::fair`] contains the scheduling rules; `apply` in the registry checks every grant.
+//! [`crate::fair`] contains the scheduling rules; `apply` in the registry checks every assignment.
 //!
 //! **Invariant:** the actors own no data: each can be rebuilt from the registry at any time. Their commands are
 //! valid only in their own term.
@@ -18,7 +18,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use crate::leader::LeaderHandle;
 use crate::restart::RestartPolicy;
 
-pub use arbiter::{Grants, Round};
+pub use arbiter::{Assignments, Round};
 pub use drill::StandaloneScheduler;
 pub(crate) use message::Message;
 use state::State;

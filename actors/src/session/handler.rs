@@ -1,4 +1,4 @@
-//! Message handlers of a session actor. They never wait: slow work runs in the tasks of `keeper`, which report
+//! Message handlers of a session actor. They never wait: slow work runs in the tasks of `connection`, which report
 //! back with a message.
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::ports::{Proposed, SessionView};
 use crate::spark::{SparkError, SparkErrorKind};
 use crate::statement::{Cleaned, Outcome, Runner, Watcher, spans};
 
-use super::keeper::{self, Conf};
+use super::connection::{self, Conf};
 use super::message::{Message, Opened, Proposal};
 use super::state::{Running, State, intents_of};
 
@@ -63,7 +63,7 @@ pub(super) fn handle(me: &Me, message: Message, state: &mut State) {
             cleaned_up(me, state, job, &spark_session_id, outcome);
         }
         Message::ChannelCheck => state.close_idle_channel(),
-        Message::KeepAlive => keeper::keep_alive(state, me),
+        Message::KeepAlive => connection::keep_alive(state, me),
         Message::KeptAlive {
             spark_session_id,
             result,
@@ -110,7 +110,7 @@ fn reconcile(me: &Me, state: &mut State) {
             run_statements(me, state, &view);
             let closed = state.proposing.contains(&Proposal::Closed);
             if view.running.is_empty() && state.runners.is_empty() && !closed {
-                keeper::release(state, me);
+                connection::release(state, me);
             }
         }
         SessionState::Closed | SessionState::Failed | SessionState::Unspecified => {
@@ -148,7 +148,7 @@ fn start(me: &Me, state: &mut State, view: &SessionView) {
         state: view.state.clone(),
         user: spark_user_name(&view.session.user),
     };
-    keeper::open(state, me, conf);
+    connection::open(state, me, conf);
 }
 
 /// The user name that Libra sends to Spark with a statement. Empty for an anonymous user.
@@ -178,8 +178,8 @@ fn adopt_incarnation(me: &Me, state: &mut State, view: &SessionView) {
     };
     if state.incarnation.as_ref() != Some(committed) {
         state.incarnation = Some(committed.clone());
-        keeper::pace_keep_alive(state, me);
-        keeper::find_ui(state, me);
+        connection::pace_keep_alive(state, me);
+        connection::find_ui(state, me);
     }
 }
 
@@ -191,7 +191,7 @@ fn propose_incarnation(me: &Me, state: &mut State, what: Proposal, opened: Opene
         keeps_state: opened.keeps_state,
         not_restored: opened.not_restored,
     };
-    keeper::propose(state, me, what, command::Kind::OpenSession(open));
+    connection::propose(state, me, what, command::Kind::OpenSession(open));
 }
 
 fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
@@ -217,7 +217,7 @@ fn run_statements(me: &Me, state: &mut State, view: &SessionView) {
 /// more. The operation keeps the slot even if the session has ended.
 fn clean_up(me: &Me, state: &mut State, view: &SessionView) {
     for cleanup in &view.cleanups {
-        keeper::clean(state, me, cleanup.clone());
+        connection::clean(state, me, cleanup.clone());
     }
 }
 
@@ -355,7 +355,7 @@ fn fail(me: &Me, state: &mut State, error: StatementError) {
         error: Some(error),
         never_sent: state.never_sent.iter().map(|job| job.0).collect(),
     };
-    keeper::propose(state, me, Proposal::Fail, command::Kind::FailSession(fail));
+    connection::propose(state, me, Proposal::Fail, command::Kind::FailSession(fail));
 }
 
 /// Commits that the Spark session `lost` is gone, and the id of the new Spark session that replaces it. The
@@ -391,7 +391,7 @@ fn reset(me: &Me, state: &mut State, lost: &str, reason: &str) {
     } else {
         Proposal::EarlierLoss
     };
-    keeper::propose(state, me, what, command::Kind::ResetSession(reset));
+    connection::propose(state, me, what, command::Kind::ResetSession(reset));
 }
 
 fn proposed(me: &Me, state: &mut State, what: Proposal, result: Proposed) {
@@ -461,7 +461,7 @@ fn cleanup_done(me: &Me, state: &mut State, job: JobId) {
     state.failed_attempts = 0;
     let epoch = state.epoch.0;
     let done = command::Kind::CleanupDone(CleanupDone { job: job.0, epoch });
-    keeper::propose(state, me, Proposal::CleanupDone(job), done);
+    connection::propose(state, me, Proposal::CleanupDone(job), done);
 }
 
 fn kept_alive(me: &Me, state: &mut State, spark_session_id: &str, result: Result<(), SparkError>) {
@@ -482,7 +482,7 @@ fn released(me: &Me, state: &mut State) {
         session_id: state.id.to_string(),
         epoch: state.epoch.0,
     };
-    keeper::propose(
+    connection::propose(
         state,
         me,
         Proposal::Closed,

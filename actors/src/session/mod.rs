@@ -9,8 +9,8 @@
 
 mod begun;
 mod conf;
+mod connection;
 mod handler;
-mod keeper;
 mod message;
 mod options;
 mod state;
@@ -66,7 +66,7 @@ impl Actor for SessionActor {
     ) -> Result<State, ActorProcessingErr> {
         let mut state = State::new(arguments);
         let _ = myself.cast(Message::Reconcile);
-        keeper::start(&mut state, &myself);
+        connection::start(&mut state, &myself);
         Ok(state)
     }
 

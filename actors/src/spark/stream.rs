@@ -212,9 +212,9 @@ impl ResponseStream {
                 &format!("operation {} was sealed and never ran", self.operation_id),
             )
         } else if DataType::is_too_deep(schema) {
-            let most = DataType::MAX_NESTING_LEVELS;
+            let max = DataType::MAX_NESTING_LEVELS;
             SparkError::unreadable(&format!(
-                "the type of a column is nested too deeply: at most {most} levels of structs, arrays and maps"
+                "the type of a column is nested too deeply: at most {max} levels of structs, arrays and maps"
             ))
         } else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A running statement, from the grant to the release of its operation in Spark.
+//! A running statement, from the assignment to the release of its operation in Spark.
 //!
 //! - `machine`: decides what happens next, without I/O.
 //! - `runner`: performs the machine's actions. `ending` performs the last ones.

@@ -27,7 +27,9 @@ use crate::spark::{
 
 use super::effect::{Effect, Evidence};
 use super::failure::{failure_of, known, not_stored};
-use super::machine::{Action, End, Event, Facts, Failure, Intents, Limits, Machine, Now, Stopped};
+use super::machine::{
+    Action, End, Event, Failure, Intents, Limits, Machine, Now, RecoveryState, Stopped,
+};
 use super::spans;
 
 /// Timeout for poisoning an operation id, see [`crate::spark::seal`].
@@ -218,7 +220,7 @@ impl Runner {
         let stored = writer.stored();
         let mut machine = Machine::new(
             self.limits,
-            Facts {
+            RecoveryState {
                 fresh: self.fresh,
                 remembers_operations: self.remembers_operations,
                 seen: stored.begun || stored.perhaps_begun,

@@ -13,6 +13,7 @@ use crate::background::Background;
 use crate::children::{Child, Children};
 use crate::leader::LeaderHandle;
 use crate::lease::{self, DetectorHandle, Lease};
+use crate::panic_exit::exit_on_panic;
 use crate::ports::RegistryPort;
 use crate::pump::AbortOnDrop;
 use crate::reaper::reap;
@@ -20,7 +21,6 @@ use crate::registry_clock::RegistryClock;
 use crate::restart::RestartPolicy;
 use crate::scheduler::{self, Scheduler};
 use crate::statement::Ports;
-use crate::watchdog::exit_on_panic;
 
 use super::options::NodeOptions;
 use super::roster::{Part, Roster, Step};
@@ -175,14 +175,14 @@ fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> Abo
     AbortOnDrop(task.abort_handle())
 }
 
-/// The main actors of a node. A node without leases needs neither the lease keeper nor the failure detector.
+/// The main actors of a node. A node without leases needs neither the lease renewer nor the failure detector.
 fn parts(leased: bool) -> &'static [Part] {
     if leased {
         &[
             Part::Sessions,
             Part::Scheduler,
             Part::Reaper,
-            Part::Keeper,
+            Part::Renewer,
             Part::Detector,
         ]
     } else {
@@ -253,7 +253,7 @@ async fn start(
             let work = reap(leader, Arc::clone(&state.options.ports.clock)).boxed();
             spawn(Background("the reaper's loop has ended"), work, root).await
         }
-        Part::Keeper => {
+        Part::Renewer => {
             let work = lease::keep(leases(state)?, state.options.ports.lease.clone()).boxed();
             spawn(Background("the lease renewal has ended"), work, root).await
         }

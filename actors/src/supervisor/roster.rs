@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 pub(super) enum Part {
     /// The session supervisor.
     Sessions,
-    /// Grants slots.
+    /// Assigns slots.
     Scheduler,
     /// Enforces timeouts and retention.
     Reaper,
     /// Renews this node's lease.
-    Keeper,
+    Renewer,
     /// Declares nodes down whose lease has expired.
     Detector,
 }
@@ -27,7 +27,7 @@ impl Part {
     /// Whether this actor runs only on the leader.
     pub(super) fn runs_on_leader(self) -> bool {
         match self {
-            Self::Sessions | Self::Keeper => false,
+            Self::Sessions | Self::Renewer => false,
             Self::Scheduler | Self::Reaper | Self::Detector => true,
         }
     }

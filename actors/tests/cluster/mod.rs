@@ -6,12 +6,12 @@
 mod detector;
 mod drain;
 mod full;
-mod keeper;
 mod leadership;
 mod leases;
 mod moves;
 mod node;
 mod registry;
+mod renewer;
 mod runaways;
 mod spark;
 mod store;

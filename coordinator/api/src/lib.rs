@@ -1,4 +1,5 @@
 //! Request and response bodies of the REST API. The server, `libra sql`, `libra top` and the tests share these types.
+//! [`http_client`] is here because both the server and the command line need it.
 //!
 //! **Invariant:** nothing in this crate reads a clock, the registry or a file. Equal records of the registry give
 //! equal JSON.
@@ -7,6 +8,7 @@ mod batch;
 mod batch_driver;
 mod cluster;
 mod driver;
+mod http;
 mod me;
 mod moment;
 mod pool;
@@ -30,6 +32,7 @@ pub use batch_driver::{
 };
 pub use cluster::{Cluster, Node};
 pub use driver::{DriverPhase, DriverReport, DriverResponse};
+pub use http::http_client;
 pub use me::Me;
 pub use moment::{ALLOWED_DURATIONS, ALLOWED_TIMES, parse_duration, parse_time};
 pub use pool::{Pool, PoolList, running_summary};
@@ -39,7 +42,8 @@ pub use request::{ChangePoolRequest, CreateSessionRequest, PutPoolRequest, Submi
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use rights::{Grant, GrantList, Granted, RightRequest};
 pub use session::{
-    ActiveStatement, Application, Move, Owner, Reset, Session, SessionList, StatementCounts, Stays,
+    ActiveStatement, Application, Move, MoveBlocker, Owner, Reset, Session, SessionList,
+    StatementCounts,
 };
 pub use setting::{ChangeSettingsRequest, Setting, SettingList};
 pub use size::{readable_bytes, readable_count, readable_duration};

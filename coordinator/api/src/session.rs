@@ -63,7 +63,7 @@ pub struct Session {
     pub moves: Vec<Move>,
     /// What the session would lose with its Spark server.
     #[serde(default)]
-    pub stays: Vec<Stays>,
+    pub stays: Vec<MoveBlocker>,
     /// Why the session failed, or why it cannot start on its Spark server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
@@ -156,7 +156,8 @@ pub struct Move {
 
 /// Something that a session would lose with its Spark server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct Stays {
+#[schema(as = Stays)]
+pub struct MoveBlocker {
     /// The name of the thing.
     #[schema(example = "checkpoints")]
     pub what: String,

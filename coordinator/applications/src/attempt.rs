@@ -17,13 +17,13 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::Instant;
 
-use super::command::{Order, properties};
+use super::command::{LaunchSpec, properties};
 use super::decide::{Exit, PROCESS, Process};
 use super::{manager, spark_log};
 
 /// Shell script that runs a program, and kills the program when the coordinator ends. The coordinator's end closes the
 /// script's standard input, and the script notices that.
-const GUARDED: &str = r#"exec 3<&0
+const WATCHDOG_SCRIPT: &str = r#"exec 3<&0
 "$@" </dev/null 3<&- &
 child=$!
 { read -r _ <&3; kill "$child"; } 2>/dev/null &
@@ -55,25 +55,29 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn start(folder: &Path, order: &Order) -> io::Result<Self> {
-        let (application, launch) = (order.application, &order.config.spark.launch);
+    pub(super) fn start(folder: &Path, spec: &LaunchSpec) -> io::Result<Self> {
+        let (application, launch) = (spec.application, &spec.config.spark.launch);
         let file = |ending: &str| folder.join(format!("{}.{ending}", application.id));
         let (settings, log) = (file("conf"), file("log"));
-        new_private_file(&settings)?.write_all(properties(&order.conf()).as_bytes())?;
+        new_private_file(&settings)?.write_all(properties(&spec.conf()).as_bytes())?;
         let output = new_private_file(&log)?;
         let is_driver = launch.deploy_mode() == DeployMode::Client;
         let submit = launch.spark_home.join("bin/spark-submit");
-        let runs = if is_driver { "exec \"$@\"" } else { GUARDED };
+        let runs = if is_driver {
+            "exec \"$@\""
+        } else {
+            WATCHDOG_SCRIPT
+        };
         let script = format!("umask {}\n{runs}", original_umask());
         let mut command = Command::new("sh");
         command
             .args(["-c", &script, "libra"])
             .arg(submit)
-            .args(order.arguments(&settings))
+            .args(spec.arguments(&settings))
             .env_clear()
             .envs(inherited_environment())
             .env("SPARK_HOME", &launch.spark_home)
-            .envs(order.environment())
+            .envs(spec.environment())
             .stdin(if is_driver {
                 Stdio::null()
             } else {

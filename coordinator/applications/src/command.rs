@@ -28,7 +28,7 @@ const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \
      --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED -XX:+ExitOnOutOfMemoryError";
 
 /// Everything that a launch of an application needs.
-pub(super) struct Order<'a> {
+pub(super) struct LaunchSpec<'a> {
     pub(super) config: &'a Config,
     pub(super) application: &'a ApplicationRecord,
     pub(super) secret: &'a str,
@@ -40,7 +40,7 @@ pub(super) struct Order<'a> {
     pub(super) jar: &'a str,
 }
 
-impl Order<'_> {
+impl LaunchSpec<'_> {
     /// All settings of the application.
     pub(super) fn conf(&self) -> Conf {
         let spark = &self.config.spark;
@@ -73,7 +73,7 @@ impl Order<'_> {
         driver_environment(self.secret, self.certificates)
     }
 
-    /// The arguments of spark-submit. `settings` is the file that contains [`Order::conf`].
+    /// The arguments of spark-submit. `settings` is the file that contains [`LaunchSpec::conf`].
     pub(super) fn arguments(&self, settings: &Path) -> Vec<String> {
         let launch = &self.config.spark.launch;
         let mode = match launch.deploy_mode() {

@@ -39,9 +39,9 @@ pub(super) const PROCESS: &str = "process ";
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     pub(super) now_ms: u64,
-    /// Whether this node looks after the application. The keeper is the session's owner, or the leader if the
+    /// Whether this node looks after the application. The controller is the session's owner, or the leader if the
     /// application has no session.
-    pub(super) is_keeper: bool,
+    pub(super) is_controller: bool,
     /// Whether `spark.launch.master` is set on this node.
     pub(super) has_master: bool,
     /// Whether this node has launched the application, possibly before the node's last restart.
@@ -139,7 +139,7 @@ fn starting(application: &ApplicationRecord, observed: &Observed) -> Option<Act>
     {
         return launching(application, launch, process, observed);
     }
-    if !observed.is_keeper {
+    if !observed.is_controller {
         return None;
     }
     let Some(launch) = launch else {
@@ -197,7 +197,7 @@ fn start_launch(observed: &Observed, failures: u32) -> Option<Act> {
 fn ready(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
     let process = observed.process.as_ref();
     let has_exited = process.is_some_and(|process| process.is_driver && process.exit.is_some());
-    if !observed.is_keeper && !has_exited {
+    if !observed.is_controller && !has_exited {
         return None;
     }
     if has_exited || observed.refused > Some(MAX_REFUSED) {
@@ -214,7 +214,7 @@ fn ready(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
 fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
     let age = observed.time_since(application.since_ms);
     let mut submission = recorded_submission(application);
-    let mut is_responsible = observed.is_keeper;
+    let mut is_responsible = observed.is_controller;
     if let Some(process) = &observed.process {
         if process.is_driver && process.exit.is_some() {
             return Some(Act::Forget);
@@ -232,7 +232,7 @@ fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
     if let Some(process_id) = process_id.and_then(|id| id.parse().ok()) {
         let is_late = observed.is_launcher && age > END_TIMEOUT;
         let is_machine_gone =
-            observed.is_keeper && !observed.is_launcher_up && age > MAX_UNREACHABLE;
+            observed.is_controller && !observed.is_launcher_up && age > MAX_UNREACHABLE;
         return match (is_late, is_machine_gone) {
             (true, false) => Some(Act::KillProcess(process_id)),
             (true, true) => Some(Act::KillProcessAndForget(process_id)),
@@ -312,7 +312,7 @@ mod tests {
 
     use super::*;
 
-    /// The application of a session, and what its keeper observes. The node that has launched it is gone. `facts`
+    /// The application of a session, and what its controller observes. The node that has launched it is gone. `facts`
     /// lists the differences from this; `age` is the time since the launch and since the last change of state. Times
     /// are in seconds.
     fn case(state: ApplicationState, facts: &str) -> (ApplicationRecord, Observed) {
@@ -323,7 +323,7 @@ mod tests {
         application.set_state(state);
         let mut launch = Launch::default();
         let mut observed = Observed {
-            is_keeper: true,
+            is_controller: true,
             has_master: true,
             ..Observed::default()
         };
@@ -334,7 +334,7 @@ mod tests {
             let time = Duration::from_secs(number);
             match name {
                 "age" => observed.now_ms = number * 1_000,
-                "other-keeper" => observed.is_keeper = false,
+                "other-controller" => observed.is_controller = false,
                 "no-master" => observed.has_master = false,
                 "others" => observed.other_submits = value.parse().unwrap(),
                 "launched-here" => observed.is_launcher = true,
@@ -403,15 +403,15 @@ mod tests {
     fn an_application_is_launched_until_a_driver_reports() {
         const NO_MASTER: &str = "spark.launch.master is not set on the node that has the session";
         let rows = [
-            ("the keeper launches it", "new", launch(0)),
-            ("other nodes do not", "new other-keeper", None),
+            ("the controller launches it", "new", launch(0)),
+            ("other nodes do not", "new other-controller", None),
             ("there is no cluster", "new no-master", fail(NO_MASTER)),
             ("few others start", "new others=7", launch(0)),
             ("many others start", "new others=8", None),
             ("its launcher is up", "age=999 launcher-up", None),
             ("its launcher has just died", "age=15", None),
             ("no driver has reported since", "age=16", launch(0)),
-            ("others leave it", "age=16 other-keeper", None),
+            ("others leave it", "age=16 other-controller", None),
             ("this node has no spark-submit", "since-start", launch(0)),
             ("a driver has reported", "age=99 driver", Some(Act::MeasureSilence)),
             ("it still reports", "driver silent=30", None),
@@ -425,7 +425,7 @@ mod tests {
     #[rustfmt::skip]
     fn the_launcher_follows_its_spark_submit() {
         let rows = [
-            ("it starts", "submit age=999 other-keeper", None),
+            ("it starts", "submit age=999 other-controller", None),
             ("it has an id", "submit prints-id=d-1", record("d-1", "")),
             ("it waits", "submit prints-wait=room", record("", "room")),
             ("nothing is new", "submit id=d-1 prints-id=d-1", None),
@@ -450,15 +450,15 @@ mod tests {
             ("it works", "age=999 silent=999", None),
             ("its port is just closed", "refused=1", None),
             ("its port stays closed", "refused=2", died()),
-            ("others leave it", "refused=2 other-keeper", None),
-            ("its process ends", "submit is-driver exit other-keeper", died()),
+            ("others leave it", "refused=2 other-controller", None),
+            ("its process ends", "submit is-driver exit other-controller", died()),
             ("spark-submit ends", "submit exit", None),
             ("the network is down", "unreachable=60 silent=99", None),
             ("its machine is gone", "unreachable=61 silent=61", lost),
             ("it still reports", "unreachable=99 silent=2", None),
             ("no session has it yet", "standby", Some(Act::WarmUp)),
             ("it is warm", "standby warm", None),
-            ("others leave it cold", "standby other-keeper", None),
+            ("others leave it cold", "standby other-controller", None),
         ];
         check(ApplicationState::Ready, &rows);
     }
@@ -476,17 +476,17 @@ mod tests {
             ("its node is up", "process-id=7 launcher-up age=99", None),
             ("its node has just died", "process-id=7 age=60", None),
             ("its node is gone", "process-id=7 age=61", Some(Act::Forget)),
-            ("others leave it", "process-id=7 age=61 other-keeper", None),
+            ("others leave it", "process-id=7 age=61 other-controller", None),
             // The driver runs in a cluster.
             ("it may get an id", "submit age=59", None),
             ("it gets no id", "submit age=60", Some(Act::Forget)),
             ("it can get no id", "submit exit", Some(Act::Forget)),
-            ("only this node has the id", "submit prints-id=d other-keeper", kill("d")),
+            ("only this node has the id", "submit prints-id=d other-controller", kill("d")),
             ("it was never launched", "new", Some(Act::Forget)),
             ("its launcher kills it", "launcher-up age=119", None),
             ("its launcher has killed it", "launcher-up age=120", Some(Act::Forget)),
-            ("the keeper kills it", "id=d launcher-up", kill("d")),
-            ("others do not", "id=d age=99 other-keeper", None),
+            ("the controller kills it", "id=d launcher-up", kill("d")),
+            ("others do not", "id=d age=99 other-controller", None),
             ("it may end", "id=d driver age=15", None),
             ("it hangs", "id=d driver age=16", kill("d")),
             ("its port is closed", "id=d driver refused=2", Some(Act::Forget)),

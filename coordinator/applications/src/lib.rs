@@ -1,11 +1,11 @@
 //! Spark applications that Libra launches itself: one for each ISOLATED session, if `spark.launch.master` is set.
 //!
-//! An application is in the registry before it is launched. Its keeper is the node that looks after it: the owner of
-//! the session, or the leader while the application has no session. If another node becomes the keeper, it can safely
+//! An application is in the registry before it is launched. Its controller is the node that looks after it: the owner of
+//! the session, or the leader while the application has no session. If another node becomes the controller, it can safely
 //! repeat each step: the registry accepts only one driver for an application, and refuses changes that are based on an
 //! old revision.
 //!
-//! - `keeper` collects what this node observes, and carries out the next step. [`decide`] chooses the step.
+//! - `controller` collects what this node observes, and carries out the next step. [`decide`] chooses the step.
 //! - `manager` has one file for each cluster manager.
 //! - [`command`] has the command lines and settings, [`attempt`] runs spark-submit, [`spark_log`] reads its output.
 //! - The functions that this crate exports launch the drivers of batches too, in `libra-batches`.
@@ -13,8 +13,8 @@
 
 mod attempt;
 mod command;
+mod controller;
 mod decide;
-mod keeper;
 mod manager;
 mod spark_log;
 
@@ -22,7 +22,7 @@ use libra_config::{Config, DeployMode};
 
 pub use attempt::{inherited_environment, kill_driver};
 pub use command::{driver_environment, jar};
-pub use keeper::{certificates, new_secret, run};
+pub use controller::{certificates, new_secret, run};
 
 /// Warns if drivers run on this machine, but would end with Libra's container or service. `main_process` is the id of
 /// Libra's first process.

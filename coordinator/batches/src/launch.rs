@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use super::target::{Order, SubmitError, Target};
+use super::target::{LaunchSpec, SubmitError, Target};
 
 /// Pause before a submission is repeated. It doubles up to the maximum.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
@@ -55,15 +55,15 @@ impl Launcher {
         if !self.record(&batch, &launch).await {
             return;
         }
-        let order = match self.order(&batch, &launch, &secret).await {
-            Ok(order) => order,
+        let spec = match self.spec(&batch, &launch, &secret).await {
+            Ok(spec) => spec,
             Err(reason) => return self.fail(&batch, launch.attempt, &reason).await,
         };
         let mut pause = MIN_PAUSE;
         loop {
-            let waits_for = match self.target.submit(&order).await {
+            let waits_for = match self.target.submit(&spec).await {
                 Ok(submission) => {
-                    tracing::info!(batch = order.batch, submission, "launched a driver");
+                    tracing::info!(batch = spec.batch, submission, "launched a driver");
                     launch.submission.clone_from(&submission);
                     launch.waits_for.clear();
                     if !self.record(&batch, &launch).await && !self.is_needed(&batch, &launch) {
@@ -78,7 +78,7 @@ impl Launcher {
                 Err(SubmitError::Unknown(reason)) => format!("{WAITS_FOR_ANSWER}: {reason}"),
             };
             if launch.waits_for != waits_for {
-                tracing::warn!(batch = order.batch, waits_for, "cannot submit a driver yet");
+                tracing::warn!(batch = spec.batch, waits_for, "cannot submit a driver yet");
                 launch.waits_for = waits_for;
                 self.record(&batch, &launch).await;
             }
@@ -138,12 +138,12 @@ impl Launcher {
         })
     }
 
-    async fn order(
+    async fn spec(
         &self,
         batch: &BatchRecord,
         launch: &BatchLaunch,
         secret: &str,
-    ) -> Result<Order, String> {
+    ) -> Result<LaunchSpec, String> {
         let config = self.service.config();
         let built = match &self.launch.jar {
             Some(_) => PathBuf::new(),
@@ -157,7 +157,7 @@ impl Launcher {
         let environment = environment.into_iter().chain([CHARACTER_SET]);
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let tag = launch.secret_hash.iter().take(TAG_BYTES);
-        Ok(Order {
+        Ok(LaunchSpec {
             batch: BatchId(batch.batch).to_string(),
             attempt: launch.attempt,
             tag: tag.map(|byte| format!("{byte:02x}")).collect(),

@@ -1,6 +1,6 @@
 //! Batches: programs that run once, as with `spark-submit`.
 //!
-//! A batch is in the registry before its driver is launched. While this node leads the cluster, `keeper` gives queued
+//! A batch is in the registry before its driver is launched. While this node leads the cluster, `controller` gives queued
 //! batches a driver, and watches the drivers. If another node becomes the leader, it can safely repeat each step: the
 //! registry admits only one driver for a batch, and the driver asks before the program starts.
 //!
@@ -8,9 +8,9 @@
 //! - `launch` launches one driver. `target` has one file for each place where drivers run.
 //! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`. It reports to [`libra_service`].
 
+mod controller;
 mod decide;
-mod keeper;
 mod launch;
 mod target;
 
-pub use keeper::run;
+pub use controller::run;

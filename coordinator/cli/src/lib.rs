@@ -26,7 +26,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub use admin::settings_set_command;
 pub use arguments::{ClientCommand, escape_sql_comments};
 pub use report::Failure;
-pub use rest::http_client;
 
 /// The exit code of a command that failed while it was running.
 pub const EXIT_FAILED: u8 = 1;

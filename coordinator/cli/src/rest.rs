@@ -56,7 +56,7 @@ pub(super) fn client(
         bearer.set_sensitive(true);
         headers.insert(AUTHORIZATION, bearer);
     }
-    let mut client = http_client(url).default_headers(headers);
+    let mut client = libra_api::http_client(url).default_headers(headers);
     if let Some(ca) = &credential.certificates.ca {
         client = client.tls_certs_only(Certificate::from_pem_bundle(ca)?);
     }
@@ -64,16 +64,4 @@ pub(super) fn client(
         client = client.identity(Identity::from_pem(&[&certificate[..], key].concat())?);
     }
     Ok(client)
-}
-
-/// An HTTP client for the server at `url`. For plain HTTP, the client does not load the machine's certificates, because
-/// loading fails in a small container without certificates.
-pub fn http_client(url: &str) -> reqwest::ClientBuilder {
-    let client = reqwest::Client::builder();
-    let scheme = url.split(':').next().unwrap_or_default();
-    if scheme.eq_ignore_ascii_case("http") {
-        client.tls_certs_only([])
-    } else {
-        client
-    }
 }

@@ -13,7 +13,7 @@ use roxmltree::{Document, Node};
 
 use super::binder::shorten;
 use super::encoding::decoded;
-use super::error::{Mistake, Origin};
+use super::error::{InvalidValue, Origin};
 use super::parse::{scheduling_mode, whole};
 
 /// Maximum size of an allocation file, in bytes.
@@ -48,7 +48,7 @@ pub struct Allocations {
 
 /// A mistake in an allocation file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AllocationMistake {
+pub struct InvalidAllocation {
     /// Number of the line, from 1.
     pub line: u64,
     /// What is wrong, and what is allowed.
@@ -56,8 +56,8 @@ pub struct AllocationMistake {
 }
 
 /// Reads an allocation file. The error contains all mistakes in the file.
-pub(super) fn read_file(path: &Path) -> Result<Allocations, Vec<Mistake>> {
-    let mistake = |line, problem| Mistake {
+pub(super) fn read_file(path: &Path) -> Result<Allocations, Vec<InvalidValue>> {
+    let mistake = |line, problem| InvalidValue {
         origin: Origin::File {
             path: path.to_owned(),
             line,
@@ -85,10 +85,10 @@ pub(super) fn read_file(path: &Path) -> Result<Allocations, Vec<Mistake>> {
 ///
 /// # Errors
 /// All mistakes, in the order of the file. If the text is not valid XML, only the first mistake.
-pub fn read_allocations(text: &str) -> Result<Allocations, Vec<AllocationMistake>> {
+pub fn read_allocations(text: &str) -> Result<Allocations, Vec<InvalidAllocation>> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let document = Document::parse(text).map_err(|error| {
-        vec![AllocationMistake {
+        vec![InvalidAllocation {
             line: error.pos().row.into(),
             problem: format!("not well-formed XML: {error}"),
         }]
@@ -108,7 +108,7 @@ struct AllocationReader<'a> {
     pools: Vec<PoolRecord>,
     /// Ignored parts, each with the line of its first occurrence.
     ignored: BTreeMap<String, u64>,
-    mistakes: Vec<AllocationMistake>,
+    mistakes: Vec<InvalidAllocation>,
 }
 
 impl AllocationReader<'_> {
@@ -122,7 +122,7 @@ impl AllocationReader<'_> {
 
     fn mistake(&mut self, node: Node<'_, '_>, problem: impl Into<String>) {
         let (line, problem) = (self.line_of(node), problem.into());
-        self.mistakes.push(AllocationMistake { line, problem });
+        self.mistakes.push(InvalidAllocation { line, problem });
     }
 
     fn ignore(&mut self, node: Node<'_, '_>, part: String) {
@@ -218,7 +218,7 @@ impl AllocationReader<'_> {
         }
     }
 
-    fn finish(mut self) -> Result<Allocations, Vec<AllocationMistake>> {
+    fn finish(mut self) -> Result<Allocations, Vec<InvalidAllocation>> {
         if !self.mistakes.is_empty() {
             return Err(self.mistakes);
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use libra_proto::secrets::{self, REDACTED, is_secret};
 
-use super::error::{Mistake, Origin};
+use super::error::{InvalidValue, Origin};
 use super::keys::{Bind, KEYS, Key};
 use super::parse::Allowed;
 use super::relaxed::{Target, nearest, target};
@@ -52,7 +52,7 @@ impl Assignment {
 /// Builds a configuration from assignments, and collects all mistakes in them.
 pub(super) struct Binder {
     pub(super) config: Config,
-    pub(super) mistakes: Vec<Mistake>,
+    pub(super) mistakes: Vec<InvalidValue>,
     /// The source of each key's current value.
     origins: BTreeMap<String, Origin>,
 }
@@ -217,7 +217,7 @@ impl Binder {
     }
 
     pub(super) fn mistake(&mut self, origin: Origin, key: &str, problem: String) {
-        self.mistakes.push(Mistake {
+        self.mistakes.push(InvalidValue {
             origin,
             key: shorten(key),
             problem,

@@ -39,7 +39,7 @@ impl fmt::Display for Origin {
 
 /// A mistake in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mistake {
+pub struct InvalidValue {
     pub origin: Origin,
     /// The key, as it was written.
     pub key: String,
@@ -47,7 +47,7 @@ pub struct Mistake {
     pub problem: String,
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for InvalidValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.origin)?;
         if !self.key.is_empty() {
@@ -79,14 +79,14 @@ pub enum ConfigError {
     #[error("{}", list(mistakes))]
     Mistakes {
         /// The list is never empty.
-        mistakes: Vec<Mistake>,
+        mistakes: Vec<InvalidValue>,
     },
 }
 
 /// Maximum number of mistakes in one message.
 const MAX_SHOWN: usize = 20;
 
-fn list(mistakes: &[Mistake]) -> String {
+fn list(mistakes: &[InvalidValue]) -> String {
     if let [only] = mistakes {
         return only.to_string();
     }

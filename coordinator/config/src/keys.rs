@@ -200,7 +200,7 @@ static FIRST_KEYS: &[Key] = &[
         "libra.node.guard",
         "true",
         "A second process that reports a crash of this node to the others at once, and restarts it",
-        |c, v| put(&mut c.node.guard, flag(v)),
+        |c, v| put(&mut c.node.watchdog, flag(v)),
     ),
 ];
 
@@ -402,8 +402,8 @@ static OTHER_KEYS: &[Key] = &[
         "4MiB",
         "Longest statement text, at most 8MiB; a longer one is refused with 413",
         |c, v| {
-            let most = libra_raft::MAX_STATEMENT_BYTES;
-            put(&mut c.limits.code_bytes, memory(v, 1, most))
+            let max = libra_proto::types::MAX_STATEMENT_BYTES;
+            put(&mut c.limits.code_bytes, memory(v, 1, max))
         },
     ),
     one(

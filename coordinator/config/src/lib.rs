@@ -9,7 +9,6 @@
 mod allocation;
 mod binder;
 mod catalog;
-pub mod clock;
 pub mod cluster_settings;
 pub mod data_folder;
 mod encoding;
@@ -33,10 +32,10 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
-pub use allocation::{AllocationMistake, Allocations, read_allocations};
+pub use allocation::{Allocations, InvalidAllocation, read_allocations};
 pub use binder::shorten;
 pub use catalog::Catalog;
-pub use error::{ConfigError, Mistake, Origin};
+pub use error::{ConfigError, InvalidValue, Origin};
 pub use keys::REDACTION_KEY;
 pub use keys::{KEYS, Key};
 pub use launch::{DeployMode, Launch, Manager, STOP_SETTINGS, is_own_key, quantity};

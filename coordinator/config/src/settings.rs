@@ -68,8 +68,8 @@ pub struct Node {
     pub id: NodeId,
     /// Folder of the Raft log, the registry and the results.
     pub data_dir: PathBuf,
-    /// Whether `libra serve` runs the coordinator as the child of a guard process.
-    pub guard: bool,
+    /// Whether `libra serve` runs the coordinator as the child of a watchdog process.
+    pub watchdog: bool,
     /// Listen address of each port; 0 = any free port. Without an address, this node does not have the port.
     pub listen: BTreeMap<Port, Address>,
     /// The addresses at which other machines reach the ports. Only has addresses that differ from those in `listen`.

@@ -57,7 +57,8 @@ fn peers(config: &Config) -> Option<Contradiction> {
             ),
         );
     }
-    let comparable = |address: &Address| libra_raft::comparable_address(&address.to_string());
+    let comparable =
+        |address: &Address| libra_proto::types::comparable_address(&address.to_string());
     let distinct: BTreeSet<_> = peers.values().map(comparable).collect();
     if distinct.len() < peers.len() {
         return contradiction(

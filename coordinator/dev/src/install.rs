@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::guard::{self, tail};
+use crate::watchdog::{self, tail};
 use crate::{POLL_INTERVAL, Stop, say};
 
 /// The version of Spark to install, as PyPI names it.
@@ -189,7 +189,7 @@ pub(crate) fn remove(folder: &Path) -> std::io::Result<()> {
 /// requested.
 fn run(mut command: Command, log: &Path, stop: &Stop) -> Result<()> {
     command.env_remove("PYTHONHOME").env_remove("PYTHONPATH");
-    let mut program = guard::start(&command, Duration::ZERO, Some(log), None)?;
+    let mut program = watchdog::start(&command, Duration::ZERO, Some(log), None)?;
     let mut next_report = Instant::now() + PROGRESS_EVERY;
     let status = loop {
         if let Some(status) = program.exit_status()? {

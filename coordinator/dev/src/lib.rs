@@ -8,12 +8,11 @@
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
 //!
-//! **Invariant:** every process runs under a [`guard`] that ends it when this process ends, however that happens, and
+//! **Invariant:** every process runs under a [`watchdog`] that ends it when this process ends, however that happens, and
 //! all these processes listen only on 127.0.0.1.
 
 mod batches;
 mod examples;
-mod guard;
 mod install;
 mod login;
 mod machine;
@@ -25,6 +24,7 @@ mod server;
 mod settings;
 mod spark;
 mod standalone;
+mod watchdog;
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -190,7 +190,7 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     Ok(())
 }
 
-/// Path of the lock file of a data folder. The guards of all programs that use the folder share the lock.
+/// Path of the lock file of a data folder. The watchdogs of all programs that use the folder share the lock.
 pub(crate) fn lock_file(data: &Path) -> PathBuf {
     data.join("dev.lock")
 }
@@ -304,7 +304,7 @@ impl Backend {
 }
 
 /// Whether Ctrl-C, SIGTERM or SIGHUP has asked this process to stop. A second signal ends this process at once. Then
-/// the guards end the programs that this process has started.
+/// the watchdogs end the programs that this process has started.
 pub(crate) struct Stop(Arc<AtomicBool>);
 
 impl Stop {

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::guard::{self, Guarded, describe};
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::settings::{Settings, add_configuration};
+use crate::watchdog::{self, Watched, describe};
 use crate::{lock_file, say};
 
 /// How long a coordinator may take to hand over its sessions and stop.
@@ -37,7 +37,7 @@ pub(crate) struct Node {
     pub(crate) data_dir: PathBuf,
     pub(crate) pid: Option<u32>,
     /// The coordinator's process; `None` once it has ended.
-    process: Option<Guarded>,
+    process: Option<Watched>,
 }
 
 impl Nodes {
@@ -92,7 +92,7 @@ impl Nodes {
             }
             let environment = environment.iter();
             command.envs(environment.map(|(name, value)| (*name, value)));
-            let mut process = guard::start(&command, STOP_GRACE, None, Some(&lock_file(data)))?;
+            let mut process = watchdog::start(&command, STOP_GRACE, None, Some(&lock_file(data)))?;
             print_output(id, count, &mut process);
             all.push(Node {
                 id,
@@ -152,13 +152,13 @@ impl Nodes {
             .into_iter()
             .filter_map(|node| node.process)
             .collect();
-        processes.iter_mut().for_each(Guarded::request_stop);
-        processes.into_iter().for_each(Guarded::stop);
+        processes.iter_mut().for_each(Watched::request_stop);
+        processes.into_iter().for_each(Watched::stop);
     }
 }
 
 /// Copies the log lines of a coordinator to standard error, with the node's number if there are several.
-fn print_output(id: u8, count: u8, process: &mut Guarded) {
+fn print_output(id: u8, count: u8, process: &mut Watched) {
     let Some(output) = process.take_output() else {
         return;
     };

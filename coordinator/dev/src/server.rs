@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use crate::guard::{self, Guarded, describe, tail};
+use crate::watchdog::{self, Watched, describe, tail};
 use crate::{lock_file, say};
 
 const STOP_GRACE: Duration = Duration::from_secs(8);
@@ -28,7 +28,7 @@ pub(crate) struct Server {
     port: u16,
     pub(crate) log: PathBuf,
     lock: PathBuf,
-    process: Guarded,
+    process: Watched,
     started: Instant,
     /// The pause after the next end.
     pause: Duration,
@@ -55,7 +55,7 @@ impl Server {
     ) -> Result<Self> {
         let lock = lock_file(data);
         Ok(Self {
-            process: guard::start(&command, STOP_GRACE, Some(&log), Some(&lock))?,
+            process: watchdog::start(&command, STOP_GRACE, Some(&log), Some(&lock))?,
             name,
             command,
             port,
@@ -93,7 +93,7 @@ impl Server {
         if let State::Waiting(until) = self.state {
             if Instant::now() >= until {
                 let (log, lock) = (Some(self.log.as_path()), Some(self.lock.as_path()));
-                self.process = guard::start(&self.command, STOP_GRACE, log, lock)?;
+                self.process = watchdog::start(&self.command, STOP_GRACE, log, lock)?;
                 (self.started, self.state) = (Instant::now(), State::Starting);
             }
         } else if let Some(status) = self.process.exit_status()? {

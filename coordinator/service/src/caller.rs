@@ -16,7 +16,7 @@ use libra_proto::types::UserName;
 use libra_raft::registry::SHARED_SESSION;
 use tokio::time::Instant;
 
-use super::{ErrorCode, ServiceError, StatementSnapshot};
+use crate::{ErrorCode, ServiceError, StatementSnapshot};
 
 /// Minimum time that a call waits for the registry's leader. It also applies if the call's deadline passed while the
 /// request's body was still arriving.
@@ -54,35 +54,35 @@ pub struct Identity {
     pub expires_at_ms: u64,
     /// When the credential stops being valid. Can be later than `expires_at_ms`, because the clocks of machines
     /// differ. [`u64::MAX`] = never.
-    pub(super) ends_at_ms: u64,
+    pub(crate) ends_at_ms: u64,
     /// When the credential stops being valid even for calls about statements that were submitted with it.
-    pub(super) grace_ends_at_ms: u64,
+    pub(crate) grace_ends_at_ms: u64,
     /// True if the credential is valid only for calls about statements that were submitted with it.
     pub has_expired: bool,
     /// The first 8 bytes of a hash of the credential. Each statement stores this number, to show which credential
     /// submitted the statement.
-    pub(super) credential: u64,
+    pub(crate) credential: u64,
     /// True if the credential only allows reading tables.
-    pub(super) is_reader: bool,
+    pub(crate) is_reader: bool,
     /// Id of the token; empty if Libra did not issue the credential.
-    pub(super) token_id: String,
+    pub(crate) token_id: String,
 }
 
 /// The sender of a request, with rights and deadlines. The first argument of each use case (method of `Service`).
 #[derive(Debug, Clone)]
 pub struct Caller {
     /// Owner of the sessions and statements that the caller creates.
-    pub(super) user: UserName,
+    pub(crate) user: UserName,
     /// `None` if authentication is off, and for the node's own calls: these callers may do everything.
     identity: Option<Identity>,
     /// Address of the client; empty for the node's own calls.
-    pub(super) client: String,
+    pub(crate) client: String,
     /// Deadline for an answer of the registry's leader.
     leader_deadline: Instant,
     /// Deadline of the whole call.
-    pub(super) deadline: Instant,
+    pub(crate) deadline: Instant,
     /// True if the caller accepts data that this node has applied, but that may be out of date.
-    pub(super) accepts_stale: bool,
+    pub(crate) accepts_stale: bool,
 }
 
 impl Caller {
@@ -155,12 +155,12 @@ impl Caller {
         }
     }
 
-    pub(super) fn leader_deadline(&self) -> Instant {
+    pub(crate) fn leader_deadline(&self) -> Instant {
         self.leader_deadline.max(Instant::now() + MIN_LEADER_WAIT)
     }
 
     /// Time until the deadline of the call.
-    pub(super) fn time_left(&self) -> Duration {
+    pub(crate) fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
@@ -171,13 +171,13 @@ impl Caller {
 
     /// Groups of the user for whom the caller acts. Empty if an administrator acts for another user, whose groups are
     /// not known.
-    pub(super) fn groups(&self) -> &[String] {
+    pub(crate) fn groups(&self) -> &[String] {
         let own = self.identity.as_ref().filter(|it| it.user == self.user);
         own.map_or(&[], |identity| &identity.groups)
     }
 
     /// The administrator who acts for another user; `None` if the caller acts for nobody else.
-    pub(super) fn administrator(&self) -> Option<&UserName> {
+    pub(crate) fn administrator(&self) -> Option<&UserName> {
         let sender = self.identity.as_ref().map(|identity| &identity.user);
         sender.filter(|sender| **sender != self.user)
     }
@@ -194,17 +194,17 @@ impl Caller {
     }
 
     /// Whether the caller may use the administrators' reserve to exceed a limit. Without authentication, nobody may.
-    pub(super) fn may_use_reserve(&self) -> bool {
+    pub(crate) fn may_use_reserve(&self) -> bool {
         self.identity.is_some() && self.is(Role::Admin)
     }
 
     /// Whether the caller may see the sessions and statements of this user.
-    pub(super) fn sees(&self, user: &str) -> bool {
+    pub(crate) fn sees(&self, user: &str) -> bool {
         self.is(Role::Viewer) || self.owns(user)
     }
 
     /// The only user whose statements the caller may see; `None` = all users.
-    pub(super) fn sees_only(&self) -> Option<&UserName> {
+    pub(crate) fn sees_only(&self) -> Option<&UserName> {
         (!self.is(Role::Viewer) && !self.is(Role::Admin)).then_some(&self.user)
     }
 
@@ -212,7 +212,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller may not see the statement. It is the same error as for a statement that does not exist.
-    pub(super) fn shown(
+    pub(crate) fn shown(
         &self,
         found: StatementSnapshot,
     ) -> Result<StatementSnapshot, ServiceError> {
@@ -227,7 +227,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller may not read the result.
-    pub(super) fn may_read_result(&self, found: &StatementSnapshot) -> Result<(), ServiceError> {
+    pub(crate) fn may_read_result(&self, found: &StatementSnapshot) -> Result<(), ServiceError> {
         if self.owns(&found.record.user) {
             return Ok(());
         }
@@ -259,12 +259,12 @@ impl Caller {
     }
 
     /// Whether the caller's credential allows calls about this batch: see [`Self::may_continue`].
-    pub(super) fn may_continue_batch(&self, record: &BatchRecord) -> bool {
+    pub(crate) fn may_continue_batch(&self, record: &BatchRecord) -> bool {
         !self.has_expired() || record.credential == self.credential()
     }
 
     /// Identifies the caller's credential. Each statement stores this number, to show which credential submitted it.
-    pub(super) fn credential(&self) -> u64 {
+    pub(crate) fn credential(&self) -> u64 {
         self.identity
             .as_ref()
             .map_or(0, |identity| identity.credential)
@@ -278,13 +278,13 @@ impl Caller {
     }
 
     /// Whether the caller may see the session. Everybody sees the shared session.
-    pub(super) fn sees_session(&self, session: &SessionRecord) -> bool {
+    pub(crate) fn sees_session(&self, session: &SessionRecord) -> bool {
         let is_shared = session.session_id == SHARED_SESSION && session.mode() != Mode::Isolated;
         is_shared || self.sees(&session.user)
     }
 
     /// Returns the user whose sessions may run the caller's statements; empty = any user's sessions.
-    pub(super) fn only_session_of(&self, mode: Mode) -> String {
+    pub(crate) fn only_session_of(&self, mode: Mode) -> String {
         if mode != Mode::Isolated || self.is(Role::Admin) {
             String::new()
         } else {
@@ -294,7 +294,7 @@ impl Caller {
 
     /// Adds the caller's name to the Idempotency-Key of a request. So two users who send the same key make two
     /// different requests.
-    pub(super) fn idempotency_key(&self, key: String) -> String {
+    pub(crate) fn idempotency_key(&self, key: String) -> String {
         match &self.identity {
             Some(identity) if !key.is_empty() => format!("{}\n{key}", identity.user),
             _ => key,
@@ -305,7 +305,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is a viewer.
-    pub(super) fn may_run(&self) -> Result<(), ServiceError> {
+    pub(crate) fn may_run(&self) -> Result<(), ServiceError> {
         match &self.identity {
             Some(identity) if identity.role == Role::Viewer => Err(forbidden(format!(
                 "`{}` is a viewer, who runs nothing and changes nothing",
@@ -341,6 +341,6 @@ impl Caller {
     }
 }
 
-pub(super) fn forbidden(message: String) -> ServiceError {
+pub(crate) fn forbidden(message: String) -> ServiceError {
     ServiceError::new(ErrorCode::Forbidden, message)
 }

@@ -1,12 +1,8 @@
 //! The use cases of a node, for all interfaces: REST, Spark Connect, Flight SQL and the operators' gRPC service. Each
 //! use case is a method of [`Service`], and its first argument is a [`Caller`]. This crate depends on no interface.
 //!
-//! - For users: `submit`, `statements`, `results`, `follow`, `sessions`, `pools`, `settings`, `names`, `usage`,
-//!   `profile`.
-//! - For programs that run once: `batches`.
-//! - For Spark Connect clients: `clients`.
-//! - For operators: `rights`, `members`, `moves`, `endpoints`, `diagnosis`, `events`, `backup`, `restore`, `tokens`.
-//! - Authentication: `authentication`, `sign_on`.
+//! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
+//! applications), `cluster` (use cases of operators), `auth` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -14,68 +10,22 @@
 //! **Invariant:** no answer depends on state that only the service has. All answers come from the registry, the result
 //! store, the status of running statements and Spark. Interfaces read and change the registry only through the service.
 
-mod applications;
 mod audit;
-mod authentication;
-mod backup;
-mod batch_command;
+mod auth;
 mod batches;
 mod caller;
-mod canonical;
-mod changes;
-mod clients;
+pub mod clock;
 mod cluster;
-mod conf;
-mod consensus;
-mod default_session;
-mod diagnosis;
-mod discovery;
-mod endpoints;
 mod error;
-mod error_code;
-mod events;
-mod follow;
-mod grant_review;
-mod health;
-mod history;
-mod jwk;
-mod jwt;
-mod listeners;
-mod losses;
-mod members;
-mod moves;
-mod names;
-mod node_identity;
 mod options;
-mod overview;
 pub mod plugin;
-mod plugin_state;
-mod pool_members;
 mod pools;
-mod profile;
-mod read_once;
-mod redaction;
-mod refusals;
 mod registry;
-mod rejection;
-mod replicas;
-mod restore;
 mod results;
-mod rights;
-mod session_names;
 mod sessions;
-mod settings;
-mod shares;
-mod sign_on;
 mod snapshots;
-mod spark_operations;
+mod spark;
 mod statements;
-mod submit;
-mod tags;
-mod tokens;
-mod usage;
-mod waiting;
-mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -86,69 +36,72 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use applications::waits_for;
-pub use applications::{
-    end_failed_application, end_lost_application, launch_conf, put_application,
-};
-pub use authentication::Credentials;
-pub use authentication::bearer_token;
-pub use batch_command::{batch_application_id, batch_submit};
+use audit::refusals::Refusals;
+pub use auth::authentication::Credentials;
+pub use auth::authentication::bearer_token;
+pub use auth::grant_review::AskedGrant;
+pub use auth::jwt::Claims;
+pub use auth::rights::{GrantFilter, GrantOutcome, ListedGrant, parse_grant};
+use auth::shares::Shares;
+pub use auth::shares::{Held, Holder};
+pub use auth::sign_on::AuthorizationResponse;
+pub use auth::tokens::NewToken;
+pub use auth::tokens::{FIRST_ADMIN, READER, bootstrap_record, new_token, random_secret};
+pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
-pub use canonical::body_hash;
-pub use changes::VisibleChanges;
-pub use clients::{ClientOperation, InterruptTarget, NewClientSession, client_session_id};
-pub use cluster::{NodeLoad, NodeWatch};
-pub use conf::ignored_in_livy_session;
-pub use endpoints::{Defect, Endpoints, PortState, endpoints_of_file};
+pub use cluster::events::{EventFilter, EventReader};
+pub use cluster::health::{ComponentHealth, Health, HealthProbe};
+pub use cluster::members::DrainOutcome;
+pub use cluster::node_identity::{Boot, NodeIdentity};
+pub use cluster::nodes::{NodeLoad, NodeWatch};
+pub use cluster::overview::Overview;
+pub use error::code::{ErrorCode, ErrorKind};
+use error::rejection::refused;
 pub use error::{Limit, ServiceError};
-pub use error_code::{ErrorCode, ErrorKind};
-pub use events::{EventFilter, EventReader};
-pub use grant_review::AskedGrant;
-pub use health::{ComponentHealth, Health, HealthProbe};
-pub use history::StatementPage;
-pub use jwt::Claims;
-pub use libra_actors::watchdog::exit_on_panic;
+pub use libra_actors::panic_exit::exit_on_panic;
 pub use libra_api::{Allowed, FieldError};
 pub use libra_proto::types::PoolName;
-pub use libra_results::history::StatementFilter;
-pub use losses::losses;
-pub use members::DrainOutcome;
-pub use moves::MoveOutcome;
-pub use names::NameQuery;
-pub use node_identity::{Boot, NodeIdentity};
+pub use libra_storage::history::StatementFilter;
 pub use options::ProcessInfo;
 pub use options::ServiceOptions;
-pub use overview::Overview;
 pub use pools::{PoolChange, PoolSnapshot};
-pub use read_once::{OneTimeResult, already_read};
-use refusals::Refusals;
 pub use registry::RaftRegistry;
-use rejection::refused;
+pub use registry::changes::VisibleChanges;
+pub use registry::waits::Waiter;
+pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
-pub use rights::{GrantFilter, GrantOutcome, ListedGrant, parse_grant};
+pub use sessions::conf::ignored_in_livy_session;
+pub use sessions::losses::losses;
+pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};
-use shares::Shares;
-pub use shares::{Held, Holder};
-pub use sign_on::AuthorizationResponse;
 pub use snapshots::{SessionSnapshot, StatementSnapshot};
+pub use spark::applications::waits_for;
+pub use spark::applications::{
+    end_failed_application, end_lost_application, launch_conf, put_application,
+};
+pub use spark::endpoints::{Defect, Endpoints, PortState, endpoints_of_file};
+pub use spark::names::NameQuery;
 pub use statements::CancelOutcome;
-pub use submit::{Client, Submission, Submitted};
-pub use tokens::NewToken;
-pub use tokens::{FIRST_ADMIN, READER, bootstrap_record, new_token, random_secret};
-pub use usage::MeasuredUsage;
-pub use waits::Waiter;
+pub use statements::canonical::body_hash;
+pub use statements::clients::{
+    ClientOperation, InterruptTarget, NewClientSession, client_session_id,
+};
+pub use statements::history::StatementPage;
+pub use statements::submit::{Client, Submission, Submitted};
+pub use statements::usage::MeasuredUsage;
 
 pub use libra_config::cluster_settings::SettingView;
 
+use clock::now_ms;
 use libra_config::Config;
-use libra_config::clock::now_ms;
 use libra_config::cluster_settings::EffectiveConfig;
 use libra_proto::types::BatchId;
-use libra_results::ResultStore;
-use libra_results::live::LiveStatuses;
-use spark_operations::SparkOperations;
-use waits::Waiters;
+use libra_storage::ResultStore;
+use libra_storage::live::LiveStatuses;
+use registry::StoredSettings;
+use registry::waits::Waiters;
+use spark::operations::SparkOperations;
 
 /// The service of one node, with a method for each use case. Cheap to clone: all clones share the same state.
 #[derive(Clone)]
@@ -163,7 +116,7 @@ struct Inner {
     probes: Vec<Arc<dyn HealthProbe>>,
     options: ServiceOptions,
     settings: EffectiveConfig,
-    provider: jwt::Provider,
+    provider: auth::jwt::Provider,
     waiters: Waiters,
     shares: Shares,
     /// Limits the number of concurrent queries for names of tables and columns.
@@ -195,18 +148,19 @@ impl Service {
         let forwarding = waiters
             .clone()
             .forward_changes(raft.subscribe(), live.subscribe());
-        let settings = EffectiveConfig::new(raft.clone(), Arc::clone(&options.config));
+        let settings =
+            EffectiveConfig::new(StoredSettings(raft.clone()), Arc::clone(&options.config));
         let inner = Inner {
             registry,
             results,
             live,
             probes,
-            provider: jwt::Provider::new(options.config.security.jwt.clone()),
+            provider: auth::jwt::Provider::new(options.config.security.jwt.clone()),
             options,
             settings,
             waiters,
             shares: Shares::default(),
-            name_queries: Semaphore::new(names::MAX_CONCURRENT_QUERIES),
+            name_queries: Semaphore::new(spark::names::MAX_CONCURRENT_QUERIES),
             started_at_ms: now_ms(),
             draining: CancellationToken::new(),
             refusals: Mutex::default(),

@@ -8,8 +8,8 @@ use libra_actors::session::Plugins;
 use libra_config::Config;
 use libra_proto::types::NodeId;
 
-use super::{Endpoints, NodeWatch};
 use crate::NodeIdentity;
+use crate::{Endpoints, NodeWatch};
 
 /// What the service needs to know about its node.
 #[derive(Debug, Clone)]

@@ -10,12 +10,12 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{ErrorClass, JobId, NodeId, SessionId};
 use libra_raft::registry::{Registry, StatementCounts};
-use libra_results::live::LiveStatus;
+use libra_storage::live::LiveStatus;
 
-use super::Service;
+use crate::Service;
 
 /// Maximum number of active statements in the snapshot of a session.
-pub(super) const MAX_ACTIVE: usize = 100;
+pub(crate) const MAX_ACTIVE: usize = 100;
 
 #[derive(Debug, Clone)]
 pub struct StatementSnapshot {
@@ -75,7 +75,7 @@ impl StatementSnapshot {
 }
 
 impl Service {
-    pub(super) fn statement_snapshot(
+    pub(crate) fn statement_snapshot(
         &self,
         registry: &Registry,
         record: &Arc<StatementRecord>,
@@ -89,7 +89,7 @@ impl Service {
     }
 
     /// Returns snapshots of many statements. Reads each queue of waiting statements only once.
-    pub(super) fn statement_snapshots(
+    pub(crate) fn statement_snapshots(
         &self,
         registry: &Registry,
         records: &[&Arc<StatementRecord>],
@@ -102,7 +102,7 @@ impl Service {
         snapshots.collect()
     }
 
-    pub(super) fn snapshot_of(
+    pub(crate) fn snapshot_of(
         &self,
         registry: &Registry,
         record: &Arc<StatementRecord>,
@@ -134,7 +134,7 @@ impl Service {
 impl Service {
     /// Returns the snapshot of a session. If the session cannot start because of its Spark server, the record's `error`
     /// says why.
-    pub(super) fn session_snapshot(
+    pub(crate) fn session_snapshot(
         &self,
         registry: &Registry,
         record: &SessionRecord,
@@ -150,7 +150,7 @@ impl Service {
 }
 
 /// Returns the session's state as the APIs show it.
-pub(super) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin::SessionState {
+pub(crate) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin::SessionState {
     let id = record.session_id.parse::<SessionId>();
     let counts = id.map(|id| registry.counts(&id)).unwrap_or_default();
     match record.state() {

@@ -3,7 +3,7 @@
 use libra_proto::registry::{NodeRecord, NodeState};
 use libra_proto::types::NodeId;
 use libra_raft::Handle;
-use libra_results::peer::{PeerDirectory, PeerNode};
+use libra_storage::peer::{PeerDirectory, PeerNode};
 
 /// Finds the registered nodes of the cluster, with their addresses.
 #[derive(Debug)]

@@ -14,12 +14,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use libra_actors::lease::Renewal;
 use libra_actors::ports::{LeasePort, RegistryPort, RenewError};
-use libra_config::clock::now_ms;
 use libra_proto::types::NodeId;
 use libra_raft::Handle;
-use libra_results::Threads;
-use libra_results::peer::Peers;
+use libra_service::clock::now_ms;
 use libra_service::{Endpoints, NodeIdentity, RaftRegistry};
+use libra_storage::Threads;
+use libra_storage::peer::Peers;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 

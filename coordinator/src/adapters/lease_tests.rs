@@ -2,8 +2,8 @@
 
 use libra_config::Port;
 use libra_raft::{DiskPolicy, Node, Options};
-use libra_results::history::History;
-use libra_results::peer::{PeerIdentity, PeerOptions};
+use libra_storage::history::History;
+use libra_storage::peer::{PeerIdentity, PeerOptions};
 use tempfile::TempDir;
 use tokio::time::Instant;
 

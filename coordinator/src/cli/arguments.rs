@@ -78,9 +78,10 @@ pub(super) enum LogFormat {
 pub(super) struct ServeArguments {
     #[command(flatten)]
     pub(super) config: ConfigArguments,
-    /// `libra serve` starts itself with this argument: the new process is the coordinator, the old one its guard.
-    #[arg(long, hide = true)]
-    pub(super) guarded: bool,
+    /// `libra serve` starts itself with this argument: the new process is the coordinator, the old one its watchdog.
+    /// The name must stay: after an upgrade, a running watchdog of the old version starts the new program.
+    #[arg(long = "guarded", hide = true)]
+    pub(super) has_watchdog: bool,
     /// Only checks the configuration: exit code 0 if it is valid, 2 if not.
     #[arg(long)]
     pub(super) check: bool,

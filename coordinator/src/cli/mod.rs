@@ -25,7 +25,7 @@ use clap::Parser as _;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure};
 use tokio::runtime::Builder;
 
-use crate::guard;
+use crate::watchdog;
 
 /// Runs the command with the process's arguments.
 pub fn main(arguments: ArgsOs) -> ExitCode {
@@ -51,12 +51,12 @@ pub fn main(arguments: ArgsOs) -> ExitCode {
 
 fn execute(command: Command) -> Result<u8, Failure> {
     if let Command::Serve(arguments) = &command
-        && let Some(config) = serve::guard_config(arguments)?
+        && let Some(config) = serve::watchdog_config(arguments)?
     {
-        // The guard needs only one thread: it is idle nearly all the time.
+        // The watchdog needs only one thread: it is idle nearly all the time.
         let runtime = Builder::new_current_thread().enable_all().build();
         return runtime
-            .and_then(|runtime| runtime.block_on(guard::run(&config)))
+            .and_then(|runtime| runtime.block_on(watchdog::run(&config)))
             .map_err(|e| Failure::new(EXIT_FAILED, &e));
     }
     let runtime = Builder::new_multi_thread().enable_all().build();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 
 use futures::future::{BoxFuture, FutureExt as _};
-use libra_actors::watchdog::exit_on_panic;
+use libra_actors::panic_exit::exit_on_panic;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure, shutdown, tell};
 use libra_config::{Authentication, Config, REDACTION_KEY, data_folder};
 use libra_front::tls;
@@ -12,29 +12,29 @@ use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::secrets;
 
 use super::arguments::ServeArguments;
-use crate::guard::{BootReporter, GuardLink};
 use crate::run::{RunError, run};
 use crate::telemetry;
+use crate::watchdog::{BootReporter, WatchdogLink};
 
-/// Returns the configuration if this process should become the guard of a coordinator; otherwise `None`. Warnings
+/// Returns the configuration if this process should become the watchdog of a coordinator; otherwise `None`. Warnings
 /// about the configuration are not logged here, because the coordinator logs them.
-pub(super) fn guard_config(arguments: &ServeArguments) -> Result<Option<Config>, Failure> {
-    if arguments.check || arguments.guarded {
+pub(super) fn watchdog_config(arguments: &ServeArguments) -> Result<Option<Config>, Failure> {
+    if arguments.check || arguments.has_watchdog {
         return Ok(None);
     }
     let options = arguments.config.clone().load_options();
     let config = Config::load(options)
         .map_err(|e| Failure::new(EXIT_USAGE, &e))?
         .config;
-    if config.node.guard {
+    if config.node.watchdog {
         telemetry::init_lines(&config);
     }
-    Ok(Some(config).filter(|config| config.node.guard))
+    Ok(Some(config).filter(|config| config.node.watchdog))
 }
 
 pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     let (shutdown, reporter) =
-        shutdown_signal(arguments.guarded).map_err(|e| Failure::new(EXIT_FAILED, &e))?;
+        shutdown_signal(arguments.has_watchdog).map_err(|e| Failure::new(EXIT_FAILED, &e))?;
     #[cfg(feature = "safety-switches")]
     let off = libra_proto::safety::from_environment().map_err(|e| Failure::new(EXIT_USAGE, &e))?;
     let options = arguments.config.load_options();
@@ -61,7 +61,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     let telemetry = telemetry::init(&loaded.config).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
     #[cfg(feature = "safety-switches")]
     warn_of_safeties_off(&off);
-    let main_process = if arguments.guarded {
+    let main_process = if arguments.has_watchdog {
         std::os::unix::process::parent_id()
     } else {
         std::process::id()
@@ -82,13 +82,15 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     ended.map_err(|e| Failure::new(exit_code(&e), &e))
 }
 
-/// Returns a future that completes when this process is asked to stop. If this process has a guard, also returns the
-/// reporter that keeps the guard informed.
-fn shutdown_signal(guarded: bool) -> io::Result<(BoxFuture<'static, ()>, Option<BootReporter>)> {
-    if !guarded {
+/// Returns a future that completes when this process is asked to stop. If this process has a watchdog, also returns the
+/// reporter that keeps the watchdog informed.
+fn shutdown_signal(
+    has_watchdog: bool,
+) -> io::Result<(BoxFuture<'static, ()>, Option<BootReporter>)> {
+    if !has_watchdog {
         return Ok((shutdown::requested()?.boxed(), None));
     }
-    let (stop, reporter) = GuardLink::open()?.split()?;
+    let (stop, reporter) = WatchdogLink::open()?.split()?;
     Ok((stop.boxed(), Some(reporter)))
 }
 

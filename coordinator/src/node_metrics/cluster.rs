@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::clock::now_ms;
 use libra_proto::admin::NodeState;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use libra_service::Service;
+use libra_service::clock::now_ms;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, GaugeVec, IntCounter};

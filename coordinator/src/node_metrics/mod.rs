@@ -25,7 +25,7 @@ pub(crate) struct Sources {
     pub(crate) handle: Handle,
     pub(crate) service: Service,
     pub(crate) spark: Arc<SparkMetrics>,
-    pub(crate) results: libra_results::ResultMetrics,
+    pub(crate) results: libra_storage::ResultMetrics,
     pub(crate) lease: LeaseSlot,
 }
 

@@ -1,7 +1,7 @@
 //! Gauges of pools, read from the registry when Prometheus asks for them.
 
 use libra_actors::fair::allocate::shares;
-use libra_actors::fair::model::{Order, PoolShare};
+use libra_actors::fair::model::{PoolShare, SchedulingOrder};
 use libra_proto::registry::PoolRecord;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
@@ -80,12 +80,12 @@ fn read(registry: &Registry) -> Vec<PoolValues> {
     let settings = registry.settings().copied().unwrap_or_default();
     let pools: Vec<&PoolRecord> = registry.pools().collect();
     let terms: Vec<PoolShare> = pools.iter().map(|pool| terms(pool)).collect();
-    let shares = match Order::from(settings.scheduler_mode()) {
-        Order::Fair => shares(settings.slots, &terms)
+    let shares = match SchedulingOrder::from(settings.scheduler_mode()) {
+        SchedulingOrder::Fair => shares(settings.slots, &terms)
             .into_iter()
             .map(Some)
             .collect(),
-        Order::Fifo => vec![None; pools.len()],
+        SchedulingOrder::Fifo => vec![None; pools.len()],
     };
     let values = |(pool, share): (&PoolRecord, Option<u32>)| {
         let load = registry.pool_load(&pool.name);

@@ -12,15 +12,15 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt};
 use libra_actors::Dial;
 use libra_config::{Address, Config, Port};
-use libra_front::tls::{self, Connections, Newcomers, Tls};
-use libra_raft::store::backing::Backing;
+use libra_front::tls::{self, Connections, Tls, UnauthenticatedConnections};
+use libra_raft::store::backend::StorageBackend;
 use libra_raft::{Dialer, DirLock, Node, Options, StartError};
-use libra_results::Threads;
 use libra_service::PortState;
+use libra_storage::Threads;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 
 use super::RunError;
-use crate::upkeep::PortProbe;
+use crate::background::PortProbe;
 
 /// The listeners and connections of a coordinator. [`Environment::bind`] creates the real ones.
 pub struct Environment {
@@ -46,7 +46,7 @@ pub struct Environment {
 #[derive(Debug, Clone)]
 pub struct SimulatedDisk {
     /// Storage of the registry's log.
-    pub log: Arc<dyn Backing>,
+    pub log: Arc<dyn StorageBackend>,
     /// How long a sync of the log takes, in simulated time.
     pub sync_duration: Duration,
 }
@@ -55,7 +55,7 @@ impl Environment {
     /// Binds the listeners that the configuration names.
     pub(super) async fn bind(config: &Config, lock: DirLock) -> Result<Self, RunError> {
         let tls = Tls::start(config)?;
-        let newcomers = Newcomers::new(config);
+        let unauthenticated = UnauthenticatedConnections::new(config);
         let (mut ports, mut addresses) = (BTreeMap::new(), BTreeMap::new());
         for (row, address) in config.node.ports() {
             let listener = match listen(row.key, address).await {
@@ -74,8 +74,12 @@ impl Environment {
                 _ => public.to_string(),
             };
             addresses.insert(row.port, public);
-            let connections =
-                Connections::new(listener, tls.clone(), row.is_for_nodes, newcomers.clone());
+            let connections = Connections::new(
+                listener,
+                tls.clone(),
+                row.is_for_nodes,
+                unauthenticated.clone(),
+            );
             ports.insert(row.port, connections);
         }
         Ok(Self {
@@ -153,7 +157,8 @@ async fn address_among_peers(config: &Config, public: Address) -> Address {
 
 /// Whether two addresses are written alike, or share the port and an IP address.
 async fn is_same_address(one: &Address, other: &Address) -> bool {
-    let comparable = |address: &Address| libra_raft::comparable_address(&address.to_string());
+    let comparable =
+        |address: &Address| libra_proto::types::comparable_address(&address.to_string());
     if comparable(one) == comparable(other) {
         return true;
     }

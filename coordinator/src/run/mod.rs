@@ -18,8 +18,8 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
+use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::spark::{ClientError, EndpointError};
-use libra_actors::watchdog::exit_on_panic;
 use libra_config::{Config, Port, data_folder};
 use libra_front::Front;
 use libra_raft::FormError;
@@ -31,12 +31,12 @@ use crate::bootstrap::BootstrapError;
 use crate::grpc;
 use libra_front::tls::CertificateError;
 use libra_rest::Metrics;
-use libra_results::history::HistoryError;
-use libra_results::peer;
 use libra_service::Service;
+use libra_storage::history::HistoryError;
+use libra_storage::peer;
 
+use crate::background::EventLog;
 use crate::telemetry::TraceError;
-use crate::upkeep::EventLog;
 pub use environment::{Environment, SimulatedDisk};
 use parts::Parts;
 use start::Start;
@@ -227,7 +227,7 @@ async fn serve(
         .run_until(shutdown.as_mut())
         .await?
     {
-        let mut upkeep = parts.start_upkeep(event_log, to_spark);
+        let mut tasks = parts.start_background_tasks(event_log, to_spark);
         let mut actors = parts.start_actors(config, conf, to_spark, threads).await?;
         // An error is impossible: the actors are started once.
         let _ = lease.set(actors.lease());
@@ -240,10 +240,10 @@ async fn serve(
         outcome = tokio::select! {
             () = shutdown => Ok(()),
             _ = actors.ended() => Err(RunError::ActorsGaveUp),
-            task = upkeep.ended() => Err(RunError::TaskEnded(task)),
+            task = tasks.ended() => Err(RunError::TaskEnded(task)),
             error = raft.excluded() => Err(error.into()),
         };
-        running = Some((upkeep, actors));
+        running = Some((tasks, actors));
     }
     tracing::info!("stopping");
     parts.service.drain();
@@ -262,8 +262,8 @@ async fn serve(
     if let Some(http) = http {
         http.end().await;
     }
-    if let Some((upkeep, actors)) = running {
-        drop(upkeep);
+    if let Some((tasks, actors)) = running {
+        drop(tasks);
         if outcome.is_ok() {
             actors.stop(ACTORS_TIMEOUT).await;
         }

@@ -18,13 +18,13 @@ pub(super) fn prepare(config: &mut Config) {
         return;
     };
     // The other half is for the log, results, and connections to Spark and other nodes.
-    let most = files / 2;
+    let max = files / 2;
     let connections = &mut config.limits.connections;
-    if *connections > most {
+    if *connections > max {
         tracing::warn!(
-            "this process may open {files} files, which is enough for {most} connections of clients, not for \
+            "this process may open {files} files, which is enough for {max} connections of clients, not for \
              {connections} (libra.limits.connections): raise the limit (ulimit -n)"
         );
-        *connections = most;
+        *connections = max;
     }
 }

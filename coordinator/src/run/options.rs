@@ -6,8 +6,8 @@ use std::sync::Arc;
 use libra_actors::lease;
 use libra_config::Config;
 use libra_rest::HttpOptions;
-use libra_results::{Limits, StoreOptions, Threads};
 use libra_service::{Endpoints, ProcessInfo, ServiceOptions};
+use libra_storage::{Limits, StoreOptions, Threads};
 
 use super::RunError;
 use crate::adapters::{RaftLease, RenewalContext};

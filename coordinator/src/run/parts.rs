@@ -10,19 +10,19 @@ use libra_admin::AdminService;
 use libra_config::Config;
 use libra_front::Front;
 use libra_raft::{Handle, Node};
-use libra_results::history::{self, History};
-use libra_results::live::LiveStatuses;
-use libra_results::peer::{PeerIdentity, PeerOptions, Peers};
-use libra_results::{PeerService, ResultStore, Threads};
 use libra_service::{Endpoints, NodeIdentity, ProcessInfo, RaftRegistry, Service};
+use libra_storage::history::{self, History};
+use libra_storage::live::LiveStatuses;
+use libra_storage::peer::{PeerIdentity, PeerOptions, Peers};
+use libra_storage::{PeerService, ResultStore, Threads};
 use tokio_util::sync::CancellationToken;
 
 use super::{Environment, RunError, options};
 use crate::adapters::{RegisteredNodes, RenewalContext};
+use crate::background::{self, BackgroundTasks, EventLog, Probes};
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
-use crate::upkeep::{self, EventLog, Probes, Upkeep};
 
 /// The parts of a coordinator, apart from its actors.
 pub(super) struct Parts {
@@ -146,7 +146,11 @@ impl Parts {
     }
 
     /// Starts the background tasks.
-    pub(super) fn start_upkeep(&self, event_log: EventLog, dial: Dial) -> Upkeep {
+    pub(super) fn start_background_tasks(
+        &self,
+        event_log: EventLog,
+        dial: Dial,
+    ) -> BackgroundTasks {
         let client = ClientOptions {
             dial,
             ..ClientOptions::default()
@@ -154,30 +158,30 @@ impl Parts {
         let (registry, results) = (self.registry.clone(), self.results.clone());
         let batch_results = results.clone();
         let metrics = results.metrics().clone();
-        let mut upkeep = upkeep::start(self.service.clone(), registry.clone(), results);
-        upkeep.spawn("event-log", event_log.run());
+        let mut tasks = background::start(self.service.clone(), registry.clone(), results);
+        tasks.spawn("event-log", event_log.run());
         let (raft, history) = (self.raft.clone(), self.history.clone());
-        upkeep.spawn("history", history::record(raft.clone(), history.clone()));
-        upkeep.spawn(
+        tasks.spawn("history", history::record(raft.clone(), history.clone()));
+        tasks.spawn(
             "usage-history",
             history::record_usage(raft.clone(), history.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "batch-history",
             history::record_batches(raft.clone(), history.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "batch-limits",
-            upkeep::keep_batches(
+            background::keep_batches(
                 registry.clone(),
                 self.service.clone(),
                 batch_results.clone(),
                 history.clone(),
             ),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "batch-files",
-            upkeep::clean_batch_files(
+            background::clean_batch_files(
                 registry.clone(),
                 self.service.clone(),
                 batch_results,
@@ -186,55 +190,55 @@ impl Parts {
         );
         let (service, peers) = (self.service.clone(), self.peers.clone());
         let settings = service.effective_config().clone();
-        upkeep.spawn(
+        tasks.spawn(
             "history-exchange",
             history::exchange(settings, move || service.now_ms(), raft, history, peers),
         );
-        upkeep.spawn("leader-note", upkeep::note_leadership(registry.clone()));
-        upkeep.spawn(
+        tasks.spawn("leader-note", background::note_leadership(registry.clone()));
+        tasks.spawn(
             "result-repair",
-            upkeep::repair(registry.clone(), self.peers.clone(), metrics),
+            background::repair(registry.clone(), self.peers.clone(), metrics),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "read-limits",
-            upkeep::read_limits(registry.clone(), self.service.clone()),
+            background::read_limits(registry.clone(), self.service.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "usage",
-            upkeep::record_usage(registry.clone(), self.service.clone()),
+            background::record_usage(registry.clone(), self.service.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "first-token",
-            upkeep::first_token(self.service.clone(), registry.clone()),
+            background::first_token(self.service.clone(), registry.clone()),
         );
         let endpoints = self.service.options().endpoints.clone();
-        upkeep.spawn(
+        tasks.spawn(
             "cut-off",
-            upkeep::cut_off(registry.clone(), self.leases.clone(), endpoints.clone()),
+            background::cut_off(registry.clone(), self.leases.clone(), endpoints.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "session-moves",
-            upkeep::move_sessions(registry.clone(), endpoints, self.live.clone(), client),
+            background::move_sessions(registry.clone(), endpoints, self.live.clone(), client),
         );
-        upkeep.spawn("profiles", self.service.clone().keep_profiles(client));
-        upkeep.spawn(
+        tasks.spawn("profiles", self.service.clone().keep_profiles(client));
+        tasks.spawn(
             "grants",
-            upkeep::rights(registry.clone(), self.service.clone(), client),
+            background::rights(registry.clone(), self.service.clone(), client),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "spark-operations",
             self.service.clone().watch_spark_operations(client),
         );
         let (service, identity) = (self.service.clone(), self.identity.clone());
-        upkeep.spawn(
+        tasks.spawn(
             "batches",
             libra_batches::run(service.clone(), registry.clone(), identity.clone()),
         );
-        upkeep.spawn(
+        tasks.spawn(
             "applications",
             libra_applications::run(service, registry, identity, client),
         );
-        upkeep
+        tasks
     }
 
     pub(super) async fn start_actors(

@@ -1,6 +1,6 @@
 //! Locks the data directory, so that only one process uses it.
 //!
-//! After its guard was killed, a coordinator still hands over its sessions before it exits. A new process of the node
+//! After its watchdog was killed, a coordinator still hands over its sessions before it exits. A new process of the node
 //! waits until the old one has exited.
 //!
 //! **Invariant:** a process locks the directory before it opens its ports, and unlocks it after it has closed them. So
@@ -12,7 +12,7 @@ use std::time::Duration;
 use libra_raft::{DirLock, StartError};
 use tokio::time::{Instant, sleep};
 
-use crate::guard::ORPHAN_EXIT_TIMEOUT;
+use crate::watchdog::ORPHAN_EXIT_TIMEOUT;
 
 /// Extra time that a new process waits for the lock, beyond the old process's [`ORPHAN_EXIT_TIMEOUT`].
 const MARGIN: Duration = Duration::from_secs(3);

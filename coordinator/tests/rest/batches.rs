@@ -1,4 +1,4 @@
-//! Batches, with a driver and a keeper that the tests play.
+//! Batches, with a driver and a controller that the tests play.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn submit(node: &TestNode, body: Value) -> String {
     id
 }
 
-/// Launches the driver, as the keeper does.
+/// Launches the driver, as the controller does.
 async fn launch(node: &TestNode, id: &str, attempt: u32) {
     let launch = BatchLaunch {
         attempt,

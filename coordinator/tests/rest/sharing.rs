@@ -206,12 +206,12 @@ async fn three_administrators_change_one_pool_at_once() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let path = "/api/v1/pools/interactive";
-    let (weight, least, most) = tokio::join!(
+    let (weight, least, max) = tokio::join!(
         client.patch(path, r#"{"weight":7}"#),
         client.patch(path, r#"{"minShare":8}"#),
         client.patch(path, r#"{"maxRunning":9}"#),
     );
-    assert_eq!([weight, least, most].map(|it| it.status.as_u16()), [200; 3]);
+    assert_eq!([weight, least, max].map(|it| it.status.as_u16()), [200; 3]);
     let pools = client.get("/api/v1/pools").await.json;
     let pool = &pools["pools"][1];
     assert_eq!(

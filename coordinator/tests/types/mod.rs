@@ -18,7 +18,7 @@ use futures::TryStreamExt;
 use libra_actors::ports::{AppendOutcome, ResultPart, ResultStorePort};
 use libra_actors::spark::{Body, Client, ClientOptions, Endpoint, SparkSession};
 use libra_proto::types::{Epoch, JobId, NodeId};
-use libra_results::{Limits, LineFormat, RenderOptions, ResultReader, ResultStore, StoreOptions};
+use libra_storage::{Limits, LineFormat, RenderOptions, ResultReader, ResultStore, StoreOptions};
 use tempfile::TempDir;
 use uuid::Uuid;
 

@@ -22,7 +22,7 @@ const TYPES: &str = "a BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, D
 
 /// An invalid value of a parameter, and what is allowed instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mistake {
+pub struct InvalidParameter {
     /// Path of the value, such as `parameters[2].value`.
     pub field: String,
     pub value: String,
@@ -34,7 +34,7 @@ pub struct Mistake {
 ///
 /// # Errors
 /// Returns the first value that cannot be passed to Spark.
-pub fn with_parameters(query: String, parameters: &Value) -> Result<Sql, Mistake> {
+pub fn with_parameters(query: String, parameters: &Value) -> Result<Sql, InvalidParameter> {
     let mut sql = Sql {
         query,
         ..Sql::default()
@@ -62,7 +62,7 @@ pub fn with_parameters(query: String, parameters: &Value) -> Result<Sql, Mistake
     Ok(sql)
 }
 
-fn expression(field: &str, value: &Value) -> Result<Expression, Mistake> {
+fn expression(field: &str, value: &Value) -> Result<Expression, InvalidParameter> {
     let literal = match value {
         Value::Null => LiteralType::Null(null()),
         Value::Bool(value) => LiteralType::Boolean(*value),
@@ -95,7 +95,7 @@ fn null() -> Vec<u8> {
     DataType { kind }.encode_to_vec()
 }
 
-fn typed_literal(field: &str, typed: &Map<String, Value>) -> Result<LiteralType, Mistake> {
+fn typed_literal(field: &str, typed: &Map<String, Value>) -> Result<LiteralType, InvalidParameter> {
     let (Some(Value::String(kind)), Some(value), 2) =
         (typed.get("type"), typed.get("value"), typed.len())
     else {
@@ -117,8 +117,8 @@ fn typed_literal(field: &str, typed: &Map<String, Value>) -> Result<LiteralType,
     })
 }
 
-fn mistake(field: &str, value: &Value, allowed: &str) -> Mistake {
-    Mistake {
+fn mistake(field: &str, value: &Value, allowed: &str) -> InvalidParameter {
+    InvalidParameter {
         field: field.to_owned(),
         value: value
             .as_str()

@@ -22,13 +22,13 @@ pub(super) enum Refusal {
 /// Converts the value `text` to a literal. `name` is the name of the value's type, which must be in upper case.
 pub(super) fn literal(name: &str, text: &str) -> Result<LiteralType, Refusal> {
     let refused = |allowed: &str| Refusal::Value(allowed.to_owned());
-    let whole = |least: i64, most: i64| {
+    let whole = |min: i64, max: i64| {
         let number = text.parse().ok();
-        let number = number.filter(|number| (least..=most).contains(number));
-        number.ok_or_else(|| Refusal::Value(format!("a whole number from {least} to {most}")))
+        let number = number.filter(|number| (min..=max).contains(number));
+        number.ok_or_else(|| Refusal::Value(format!("a whole number from {min} to {max}")))
     };
-    let small = |least: i32, most: i32| {
-        let number = whole(least.into(), most.into())?;
+    let small = |min: i32, max: i32| {
+        let number = whole(min.into(), max.into())?;
         i32::try_from(number).map_err(|_| refused("a smaller number"))
     };
     let (word, arguments) = name.split_at(name.find(['(', ' ']).unwrap_or(name.len()));

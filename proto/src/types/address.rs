@@ -1,7 +1,19 @@
 //! Network addresses of the form `host:port`.
 
+use core::net::SocketAddr;
 use std::fmt;
 use std::str::FromStr;
+
+/// Normalises a `host:port` for comparisons: host names in lower case and without a final dot, IP addresses in their
+/// usual form. Host names are not resolved.
+pub fn comparable_address(address: &str) -> String {
+    if let Ok(address) = address.parse::<SocketAddr>() {
+        return address.to_string();
+    }
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    format!("{host}:{port}")
+}
 
 /// A host (name, IPv4, or IPv6 in brackets) and a port.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

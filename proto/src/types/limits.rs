@@ -1,5 +1,8 @@
 //! How limits are divided between users. The registry divides the cluster's limits. Each node divides its own limits.
 
+/// Upper bound for the configured maximum length of a statement, in bytes. It is the same on all nodes, because the
+/// leader and its followers must accept every statement that one of them accepts.
+pub const MAX_STATEMENT_BYTES: usize = 8 << 20;
 /// 100% of a limit, in thousandths, which is the unit of `user-share`.
 const WHOLE: u64 = 1_000;
 /// The reserve for administrators is the limit divided by this number.

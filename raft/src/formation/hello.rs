@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::handle::Inner;
 use crate::network::peers::Identity;
-use crate::options::{Options, comparable_address};
+use crate::options::Options;
 use crate::store::codec::stored_membership_to_disk;
 use crate::type_config::StoredMembership;
 
@@ -121,7 +121,7 @@ impl Inner {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use libra_proto::types::NodeId;
+    use libra_proto::types::{NodeId, comparable_address};
     use openraft::Membership;
 
     use super::*;

@@ -119,8 +119,8 @@ impl Registry {
             })
         };
         let unplaced = self.unfinished_batches().filter(waits);
-        let most = usize::try_from(queued).unwrap_or(usize::MAX);
-        unplaced.take(most).map(Arc::clone).collect()
+        let max = usize::try_from(queued).unwrap_or(usize::MAX);
+        unplaced.take(max).map(Arc::clone).collect()
     }
 
     /// Number of batches that are starting or running.

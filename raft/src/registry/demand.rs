@@ -198,7 +198,7 @@ impl Registry {
             Some(
                 usage
                     .taken
-                    .saturating_add(self.room_to_grant(endpoint, pool)),
+                    .saturating_add(self.room_to_assign(endpoint, pool)),
             )
         } else {
             (pool.max_running != 0).then_some(pool.max_running)

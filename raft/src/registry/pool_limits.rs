@@ -1,7 +1,7 @@
 //! A pool's `maxRunning`, which holds on all endpoints together.
 //!
 //! **Invariant:** `apply` only checks the limit ([`Registry::room_in_pool`]). If statements wait on several endpoints,
-//! [`Registry::room_to_grant`] divides the room among the endpoints. All arbiters get the same division, so they do not
+//! [`Registry::room_to_assign`] divides the room among the endpoints. All arbiters get the same division, so they do not
 //! race for the room, and no endpoint starves.
 
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ impl Registry {
     ///
     /// In a FIFO pool, the oldest statements get the room. In a FAIR pool, the endpoints take turns: first comes the one
     /// that runs the fewest statements of the pool, then the one that was served least recently.
-    pub(super) fn room_to_grant(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
+    pub(super) fn room_to_assign(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
         let own_room = self.room_in_pool(endpoint, pool);
         if own_room == 0 || !self.has_cluster_limit(pool) {
             return own_room;
@@ -166,12 +166,12 @@ impl Registry {
             let free = self
                 .slots_of(endpoint)
                 .saturating_sub(self.slots_taken(endpoint));
-            let most = free.max(u32::from(usage.taken == 0));
-            let most = most.min(self.room_in_pool(endpoint, pool));
+            let max = free.max(u32::from(usage.taken == 0));
+            let max = max.min(self.room_in_pool(endpoint, pool));
             Claim {
                 endpoint,
                 taken: usage.taken,
-                jobs: usage.eligible.iter().copied().take(most as usize).collect(),
+                jobs: usage.eligible.iter().copied().take(max as usize).collect(),
                 given: 0,
             }
         };

@@ -80,7 +80,7 @@ impl Registry {
 
     fn check_levels(&self) -> Result<(), Violation> {
         let level = self.feature_level();
-        if self.level_of_nodes().is_some_and(|most| most < level) {
+        if self.level_of_nodes().is_some_and(|max| max < level) {
             return violation(level, "is a feature level that not all nodes know");
         }
         Ok(())

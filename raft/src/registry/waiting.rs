@@ -74,7 +74,7 @@ impl Registry {
         for ((endpoint, pool), wanted) in queues {
             let is_at_limit = self
                 .pool(pool)
-                .is_some_and(|pool| self.room_to_grant(endpoint, pool) == 0);
+                .is_some_and(|pool| self.room_to_assign(endpoint, pool) == 0);
             for (job, ahead) in self.start_order(endpoint, pool).into_iter().zip(0..) {
                 if let Some(statement) = wanted.get(&job) {
                     let reason = self.wait_reason(statement, is_at_limit);

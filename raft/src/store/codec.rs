@@ -12,14 +12,14 @@ use libra_proto::registry::Command;
 use openraft::EntryPayload;
 use prost::Message;
 
-use super::backing::Batch;
+use super::backend::Batch;
 use super::log_index::Slot;
 use crate::type_config::{
     Entry, LogId, Membership, Proposal, StoredMembership, Vote, log_id, vote,
 };
 
 /// Maximum size of the data in one value, in bytes. sled's pages have up to 20 values, and must stay below 128 KiB:
-/// see [`super::backing`].
+/// see [`super::backend`].
 pub(crate) const CHUNK_BYTES: usize = 4096;
 
 const ENTRY_KEY_BYTES: usize = 13;

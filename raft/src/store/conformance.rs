@@ -1,4 +1,4 @@
-//! Runs openraft's test suite for log stores on both backings, and some tests of our own.
+//! Runs openraft's test suite for log stores on both backends, and some tests of our own.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{RaftLogReader, StorageError};
 use tempfile::TempDir;
 
-use super::backing::{Backing, Batch, MemoryBacking, Visit};
+use super::backend::{Batch, MemoryBackend, StorageBackend, Visit};
 use super::log_store::LogStore;
 use super::state_machine::StateMachine;
 use super::{Store, open, open_on};
@@ -55,7 +55,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Store, TempDir)> for OnMe
         &self,
     ) -> Result<((Store, TempDir), LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let opened = open_on(&options(&dir), Arc::new(MemoryBacking::default()));
+        let opened = open_on(&options(&dir), Arc::new(MemoryBackend::default()));
         Ok(built(dir, opened))
     }
 }
@@ -94,8 +94,12 @@ async fn a_hole_in_the_log_is_refused() {
 #[tokio::test]
 async fn a_truncated_log_opens_again() {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Arc::new(MemoryBacking::default());
-    let (store, _) = open_on(&options(&dir), Arc::clone(&memory) as Arc<dyn Backing>).unwrap();
+    let memory = Arc::new(MemoryBackend::default());
+    let (store, _) = open_on(
+        &options(&dir),
+        Arc::clone(&memory) as Arc<dyn StorageBackend>,
+    )
+    .unwrap();
     let mut log = store.log.clone();
     log.save_vote(&vote(1, 1, true)).await.unwrap();
     log.blocking_append(blanks(0..10)).await.unwrap();
@@ -104,7 +108,7 @@ async fn a_truncated_log_opens_again() {
     drop(log);
     store.close().await.unwrap();
     // The log can only be opened again if the marker no longer expects the truncated entries.
-    let left: Arc<dyn Backing> = Arc::new(memory.after_power_cut());
+    let left: Arc<dyn StorageBackend> = Arc::new(memory.after_power_cut());
     let (store, _) = open_on(&options(&dir), left).unwrap();
     let state = store.log.clone().get_log_state().await.unwrap();
     assert_eq!(state.last_log_id, Some(log_id(1, 4)));
@@ -113,8 +117,12 @@ async fn a_truncated_log_opens_again() {
 #[tokio::test]
 async fn purged_entries_are_gone_before_they_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Arc::new(MemoryBacking::default());
-    let (store, _) = open_on(&options(&dir), Arc::clone(&memory) as Arc<dyn Backing>).unwrap();
+    let memory = Arc::new(MemoryBackend::default());
+    let (store, _) = open_on(
+        &options(&dir),
+        Arc::clone(&memory) as Arc<dyn StorageBackend>,
+    )
+    .unwrap();
     let mut log = store.log.clone();
     log.blocking_append(blanks(0..1000)).await.unwrap();
     log.purge(log_id(1, 899)).await.unwrap();
@@ -147,8 +155,14 @@ fn entry_bytes() -> u64 {
 #[tokio::test]
 async fn what_is_found_at_the_start_is_durable() {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Arc::new(MemoryBacking::default());
-    let opened = || open_on(&options(&dir), Arc::clone(&memory) as Arc<dyn Backing>).unwrap();
+    let memory = Arc::new(MemoryBackend::default());
+    let opened = || {
+        open_on(
+            &options(&dir),
+            Arc::clone(&memory) as Arc<dyn StorageBackend>,
+        )
+        .unwrap()
+    };
     let (store, _) = opened();
     store
         .log
@@ -164,21 +178,21 @@ async fn what_is_found_at_the_start_is_durable() {
     let (store, _) = opened();
     assert_eq!(store.marker.durable(), 6);
     // Simulate the power cut before the store is closed, because closing also syncs.
-    let left: Arc<dyn Backing> = Arc::new(memory.after_power_cut());
+    let left: Arc<dyn StorageBackend> = Arc::new(memory.after_power_cut());
     store.close().await.unwrap();
     let (store, _) = open_on(&options(&dir), left).unwrap();
     let state = store.log.clone().get_log_state().await.unwrap();
     assert_eq!(state.last_log_id, Some(log_id(1, 5)));
 }
 
-/// A backing whose first sync succeeds, and all later ones fail.
+/// A backend whose first sync succeeds, and all later ones fail.
 #[derive(Debug, Default)]
 struct NoSync {
-    memory: MemoryBacking,
+    memory: MemoryBackend,
     opened: AtomicBool,
 }
 
-impl Backing for NoSync {
+impl StorageBackend for NoSync {
     fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.memory.get(key)
     }

@@ -13,7 +13,7 @@ use std::time::Instant;
 use libra_proto::safety::{self, Safety};
 use tokio::sync::{mpsc, oneshot};
 
-use super::backing::Backing;
+use super::backend::StorageBackend;
 use super::marker::Marker;
 use super::stats::LogStats;
 use crate::error::FatalError;
@@ -42,14 +42,14 @@ pub(crate) struct Flusher {
 impl Flusher {
     /// Returns a flusher, and its task, which the caller must run.
     pub(crate) fn new(
-        backing: Arc<dyn Backing>,
+        backend: Arc<dyn StorageBackend>,
         marker: Arc<Marker>,
         stats: Arc<LogStats>,
         on_fatal: FatalHook,
     ) -> (Self, FlusherTask) {
         let (queue, waiting) = mpsc::channel(MAX_WAITING);
         let task = FlusherTask {
-            backing,
+            backend,
             marker,
             stats,
             on_fatal,
@@ -85,7 +85,7 @@ struct GaveUp;
 
 /// The task of a [`Flusher`].
 pub(crate) struct FlusherTask {
-    backing: Arc<dyn Backing>,
+    backend: Arc<dyn StorageBackend>,
     marker: Arc<Marker>,
     stats: Arc<LogStats>,
     on_fatal: FatalHook,
@@ -121,7 +121,7 @@ impl FlusherTask {
         let is_synced = !safety::is_off(Safety::SyncBeforeAck);
         if is_synced {
             let begun = Instant::now();
-            if let Err(source) = self.backing.sync() {
+            if let Err(source) = self.backend.sync() {
                 self.give_up(FatalError::Sync { source }, group.drain(..));
                 return Err(GaveUp);
             }

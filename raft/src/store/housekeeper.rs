@@ -10,7 +10,7 @@ use std::sync::mpsc::TryRecvError;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use super::backing::{Backing, Batch};
+use super::backend::{Batch, StorageBackend};
 use super::codec::entry_key;
 use super::log_index::Removed;
 use super::marker::Marker;
@@ -33,13 +33,13 @@ pub(crate) struct Housekeeper {
 impl Housekeeper {
     /// Returns a housekeeper, and its task, which the caller must run.
     pub(crate) fn new(
-        backing: Arc<dyn Backing>,
+        backend: Arc<dyn StorageBackend>,
         marker: Arc<Marker>,
         space: Arc<Space>,
     ) -> (Self, HousekeeperTask) {
         let (purged, inbox) = channel();
         let work = HousekeeperTask {
-            backing,
+            backend,
             marker,
             space,
             inbox,
@@ -58,7 +58,7 @@ impl Housekeeper {
 
 /// The task of a [`Housekeeper`].
 pub(crate) struct HousekeeperTask {
-    backing: Arc<dyn Backing>,
+    backend: Arc<dyn StorageBackend>,
     marker: Arc<Marker>,
     space: Arc<Space>,
     inbox: Receiver<Removed>,
@@ -121,7 +121,7 @@ impl HousekeeperTask {
             for key in keys.drain(..keys.len().min(MAX_DELETED_KEYS)) {
                 batch.remove(key);
             }
-            if let Err(error) = self.backing.write(batch) {
+            if let Err(error) = self.backend.write(batch) {
                 tracing::warn!(error = %error, "cannot delete purged log entries");
                 return;
             }

@@ -1,4 +1,4 @@
-//! openraft's log, stored in a [`Backing`].
+//! openraft's log, stored in a [`StorageBackend`].
 //!
 //! **Invariant:** a log entry can be read once `append` returns, but is only acknowledged when it is durable. Purged
 //! entries cannot be read, even if they are not deleted yet.
@@ -16,7 +16,7 @@ use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::backing::{Backing, Batch};
+use super::backend::{Batch, StorageBackend};
 use super::codec::{
     Assembler, entries_end, entry_key, log_id_from_disk, log_id_to_disk, meta_key, parse_entry_key,
     put_entry, vote_from_disk, vote_to_disk,
@@ -44,7 +44,7 @@ pub(crate) struct LogStore {
 
 #[derive(Debug)]
 struct Inner {
-    backing: Arc<dyn Backing>,
+    backend: Arc<dyn StorageBackend>,
     index: Mutex<LogIndex>,
     marker: Arc<Marker>,
     flusher: Flusher,
@@ -65,23 +65,23 @@ pub(crate) struct StoredLog {
 
 impl StoredLog {
     /// Reads the whole log and checks all checksums.
-    pub(crate) fn read(backing: &dyn Backing) -> io::Result<Self> {
-        let purged = read_meta(backing, PURGED)?.map(|id: disk::LogId| log_id_from_disk(&id));
-        let vote = read_meta(backing, VOTE)?.map(|vote: disk::Vote| vote_from_disk(&vote));
+    pub(crate) fn read(backend: &dyn StorageBackend) -> io::Result<Self> {
+        let purged = read_meta(backend, PURGED)?.map(|id: disk::LogId| log_id_from_disk(&id));
+        let vote = read_meta(backend, VOTE)?.map(|vote: disk::Vote| vote_from_disk(&vote));
         let mut found = Self {
             index: LogIndex::new(purged),
             vote,
             leftovers: Removed::new(),
         };
         let first = entry_key(purged.map_or(0, |id| id.index + 1), 0);
-        scan(backing, &[0], &first, |key, _| {
+        scan(backend, &[0], &first, |key, _| {
             if let Some((index, chunk)) = parse_entry_key(key) {
                 found.leftovers.push((index, chunk + 1));
             }
             Ok(())
         })?;
         let mut assembler = Assembler::default();
-        scan(backing, &first, &entries_end(), |key, value| {
+        scan(backend, &first, &entries_end(), |key, value| {
             if let Some((entry, slot)) = assembler.push(key, value).map_err(damaged)? {
                 let at = entry.log_id.index;
                 let pushed = found.index.push(at, slot);
@@ -96,7 +96,7 @@ impl StoredLog {
 
 impl LogStore {
     pub(crate) fn new(
-        backing: Arc<dyn Backing>,
+        backend: Arc<dyn StorageBackend>,
         found: StoredLog,
         marker: Arc<Marker>,
         flusher: Flusher,
@@ -108,7 +108,7 @@ impl LogStore {
         stats.add_appended(found.index.bytes());
         Self {
             inner: Arc::new(Inner {
-                backing,
+                backend,
                 index: Mutex::new(found.index),
                 marker,
                 flusher,
@@ -153,7 +153,7 @@ impl Inner {
         let mut read = || {
             let from = entry_key(available.start, 0);
             let to = entry_key(available.end, 0);
-            scan(&*self.backing, &from, &to, |key, value| {
+            scan(&*self.backend, &from, &to, |key, value| {
                 let entry = assembler.push(key, value).map_err(damaged)?;
                 entries.extend(entry.map(|(entry, _)| entry));
                 Ok(())
@@ -186,7 +186,7 @@ impl Inner {
             Some(message) => batch.put(meta_key(name), message.encode_to_vec()),
             None => batch.remove(meta_key(name)),
         }
-        self.backing.write(batch)
+        self.backend.write(batch)
     }
 }
 
@@ -199,7 +199,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        let vote = read_meta(&*self.inner.backing, VOTE)?;
+        let vote = read_meta(&*self.inner.backend, VOTE)?;
         Ok(vote.map(|vote: disk::Vote| vote_from_disk(&vote)))
     }
 
@@ -250,7 +250,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        let committed = read_meta(&*self.inner.backing, COMMITTED)?;
+        let committed = read_meta(&*self.inner.backend, COMMITTED)?;
         Ok(committed.map(|id: disk::LogId| log_id_from_disk(&id)))
     }
 
@@ -266,7 +266,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         for entry in entries {
             let mut batch = Batch::default();
             let slot = put_entry(&mut batch, &entry);
-            self.inner.backing.write(batch)?;
+            self.inner.backend.write(batch)?;
             appended.push((entry, slot));
         }
         let next = {
@@ -299,7 +299,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 batch.remove(entry_key(index, chunk));
             }
         }
-        self.inner.backing.write(batch)?;
+        self.inner.backend.write(batch)?;
         self.inner.flusher.barrier(None).await
     }
 
@@ -316,8 +316,11 @@ fn damaged(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-fn read_meta<M: Message + Default>(backing: &dyn Backing, name: &str) -> io::Result<Option<M>> {
-    let Some(bytes) = backing.get(&meta_key(name))? else {
+fn read_meta<M: Message + Default>(
+    backend: &dyn StorageBackend,
+    name: &str,
+) -> io::Result<Option<M>> {
+    let Some(bytes) = backend.get(&meta_key(name))? else {
         return Ok(None);
     };
     let message = M::decode(bytes.as_slice()).map_err(|e| damaged(format!("{name}: {e}")))?;
@@ -326,13 +329,13 @@ fn read_meta<M: Message + Default>(backing: &dyn Backing, name: &str) -> io::Res
 
 /// Calls `take` for all pairs with `from <= key < to`. Stops at the first error of `take`, and returns it.
 fn scan(
-    backing: &dyn Backing,
+    backend: &dyn StorageBackend,
     from: &[u8],
     to: &[u8],
     mut take: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut outcome = Ok(());
-    backing.scan(from, to, &mut |key, value| {
+    backend.scan(from, to, &mut |key, value| {
         outcome = take(key, value);
         if outcome.is_ok() {
             ControlFlow::Continue(())

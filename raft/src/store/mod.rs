@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** only durable data is acknowledged, and a store that has lost acknowledged data does not open.
 
-pub mod backing;
+pub mod backend;
 pub(crate) mod codec;
 #[cfg(test)]
 mod conformance;

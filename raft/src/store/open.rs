@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::backing::{Backing, LockedBacking, OpenError, SledBacking};
+use super::backend::{LockedBackend, OpenError, SledBackend, StorageBackend};
 use super::flusher::{Flusher, FlusherTask};
 use super::guards;
 use super::housekeeper::{Housekeeper, HousekeeperTask};
@@ -43,24 +43,24 @@ pub(crate) fn open(options: &Options) -> Result<(Store, StateMachine), StartErro
     let log_dir = options.data_dir.join("log");
     let marker = guards::check_dir(options, &log_dir)?;
     guards::check_database(&marker, &log_dir)?;
-    let backing = SledBacking::open(&log_dir).map_err(|error| match error {
+    let backend = SledBackend::open(&log_dir).map_err(|error| match error {
         OpenError::Damaged(found) => StartError::Damaged {
             path: log_dir.clone(),
             found,
         },
         OpenError::Io(error) => damaged_or_io(&log_dir, error),
     })?;
-    assemble(options, lock, marker, Arc::new(backing))
+    assemble(options, lock, marker, Arc::new(backend))
 }
 
-/// Opens the data directory in `options`, with the log on `backing`.
+/// Opens the data directory in `options`, with the log on `backend`.
 pub(crate) fn open_on(
     options: &Options,
-    backing: Arc<dyn Backing>,
+    backend: Arc<dyn StorageBackend>,
 ) -> Result<(Store, StateMachine), StartError> {
     let lock = lock_of(options)?;
     let marker = guards::check_dir(options, &options.data_dir.join("log"))?;
-    assemble(options, lock, marker, backing)
+    assemble(options, lock, marker, backend)
 }
 
 fn lock_of(options: &Options) -> Result<DirLock, StartError> {
@@ -74,16 +74,16 @@ fn assemble(
     options: &Options,
     lock: DirLock,
     marker: Marker,
-    backing: Arc<dyn Backing>,
+    backend: Arc<dyn StorageBackend>,
 ) -> Result<(Store, StateMachine), StartError> {
     let dir = &options.data_dir;
     let log_dir = dir.join("log");
-    let backing: Arc<dyn Backing> = Arc::new(LockedBacking::new(backing, lock));
+    let backend: Arc<dyn StorageBackend> = Arc::new(LockedBackend::new(backend, lock));
     // From now on, the content counts as durable. So it must be synced first, because a killed process may not have
     // synced all of it.
-    let synced = backing.sync();
+    let synced = backend.sync();
     synced.map_err(|error| StartError::io("sync", &log_dir, error))?;
-    let found = StoredLog::read(&*backing).map_err(|error| damaged_or_io(&log_dir, error))?;
+    let found = StoredLog::read(&*backend).map_err(|error| damaged_or_io(&log_dir, error))?;
     let snapshot_dir = dir.join("snapshots");
     let purged = found.index.purged();
     let (snapshots, restored) = SnapshotDir::open(&snapshot_dir, &options.cluster_name, purged)?;
@@ -97,13 +97,13 @@ fn assemble(
     checked.map_err(|e| StartError::io("check the free space of", dir, e))?;
     let stats = Arc::new(LogStats::default());
     let (flusher, flushing) = Flusher::new(
-        Arc::clone(&backing),
+        Arc::clone(&backend),
         Arc::clone(&marker),
         Arc::clone(&stats),
         options.on_fatal.clone(),
     );
     let (housekeeper, housekeeping) = Housekeeper::new(
-        Arc::clone(&backing),
+        Arc::clone(&backend),
         Arc::clone(&marker),
         Arc::clone(&space),
     );
@@ -119,7 +119,7 @@ fn assemble(
     );
     let store = Store {
         log: LogStore::new(
-            backing,
+            backend,
             found,
             Arc::clone(&marker),
             flusher,

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use libra_raft::store::backing::{Backing, Batch, MemoryBacking, Visit};
+use libra_raft::store::backend::{Batch, MemoryBackend, StorageBackend, Visit};
 use libra_raft::{FatalHook, FeedEvent, Node, Outcome, ProposeError};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
@@ -15,10 +15,10 @@ const FULL: u8 = 1;
 const BROKEN: u8 = 2;
 const PANICS: u8 = 3;
 
-/// A backing that can be made to fail.
+/// A backend that can be made to fail.
 #[derive(Debug, Default)]
 struct Failing {
-    memory: MemoryBacking,
+    memory: MemoryBackend,
     mode: AtomicU8,
 }
 
@@ -28,7 +28,7 @@ impl Failing {
     }
 }
 
-impl Backing for Failing {
+impl StorageBackend for Failing {
     fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.memory.get(key)
     }
@@ -57,7 +57,7 @@ impl Backing for Failing {
 /// hook.
 async fn broken(mode: u8) -> (ProposeError, UnboundedReceiver<String>) {
     let dir = tempfile::tempdir().unwrap();
-    let backing = Arc::new(Failing::default());
+    let backend = Arc::new(Failing::default());
     let (messages, hook) = unbounded_channel();
     let mut options = options(dir.path());
     options.propose_timeout = std::time::Duration::from_secs(3);
@@ -65,14 +65,14 @@ async fn broken(mode: u8) -> (ProposeError, UnboundedReceiver<String>) {
         // The test may have ended.
         let _ = messages.send(error.to_string());
     });
-    let node = Node::start_on(options, Arc::clone(&backing) as _)
+    let node = Node::start_on(options, Arc::clone(&backend) as _)
         .await
         .unwrap();
     let handle = node.handle();
     propose_all(&handle, 0..3).await;
     let mut feed = handle.subscribe();
 
-    backing.mode.store(mode, Ordering::Relaxed);
+    backend.mode.store(mode, Ordering::Relaxed);
     let error = handle.propose(put_pool(3)).await.unwrap_err();
     if mode != PANICS {
         until("failure is told", || handle.status().failure.is_some()).await;
@@ -82,7 +82,7 @@ async fn broken(mode: u8) -> (ProposeError, UnboundedReceiver<String>) {
         );
         assert_eq!(feed.next().await, FeedEvent::Closed);
     }
-    backing.mode.store(FINE, Ordering::Relaxed);
+    backend.mode.store(FINE, Ordering::Relaxed);
     (error, hook)
 }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use libra_proto::registry::applied;
+use libra_proto::types::MAX_STATEMENT_BYTES;
 use libra_proto::types::{Change, NodeId};
-use libra_raft::{FeedEvent, MAX_STATEMENT_BYTES, Node, Outcome, ProposeError, ReadError, Role};
+use libra_raft::{FeedEvent, Node, Outcome, ProposeError, ReadError, Role};
 
 use crate::support::{LIMIT, large_text, options, pools, propose_all, put_pool, start};
 

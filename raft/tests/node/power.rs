@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use libra_raft::store::backing::MemoryBacking;
+use libra_raft::store::backend::MemoryBackend;
 use libra_raft::{FatalHook, Node, Options, StartError};
 
 use crate::support::{options, pool_name, pools, put_pool, until};
@@ -16,7 +16,7 @@ const ACKNOWLEDGED: usize = 300;
 /// The state after a power cut during work.
 struct Wreck {
     dir: tempfile::TempDir,
-    log: MemoryBacking,
+    log: MemoryBackend,
     acknowledged: BTreeSet<String>,
 }
 
@@ -27,7 +27,7 @@ fn quiet(dir: &Path) -> Options {
 }
 
 /// Proposes commands from many tasks, and cuts the power after enough acknowledgements.
-async fn wreck(memory: MemoryBacking) -> Wreck {
+async fn wreck(memory: MemoryBackend) -> Wreck {
     let dir = tempfile::tempdir().unwrap();
     let memory = Arc::new(memory);
     let node = Node::start_on(quiet(dir.path()), Arc::clone(&memory) as _)
@@ -78,7 +78,7 @@ async fn missing_after(wreck: Wreck) -> Result<usize, StartError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_acknowledged_is_lost() {
     for _ in 0..5 {
-        let wreck = wreck(MemoryBacking::default()).await;
+        let wreck = wreck(MemoryBackend::default()).await;
         assert!(wreck.acknowledged.len() >= ACKNOWLEDGED);
         assert_eq!(missing_after(wreck).await.unwrap(), 0);
     }
@@ -88,7 +88,7 @@ async fn nothing_acknowledged_is_lost() {
 /// lacks, so the start is refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_sync_the_same_run_is_refused() {
-    let wreck = wreck(MemoryBacking::lying()).await;
+    let wreck = wreck(MemoryBackend::lying()).await;
     let error = missing_after(wreck).await.unwrap_err();
     assert!(matches!(error, StartError::Emptied { .. }), "{error}");
 }
@@ -96,7 +96,7 @@ async fn without_sync_the_same_run_is_refused() {
 /// Without the marker the node starts, and has lost acknowledged commands.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_sync_and_marker_the_same_run_loses() {
-    let wreck = wreck(MemoryBacking::lying()).await;
+    let wreck = wreck(MemoryBackend::lying()).await;
     fs::remove_file(wreck.dir.path().join("marker")).unwrap();
     let acknowledged = wreck.acknowledged.len();
     assert_eq!(missing_after(wreck).await.unwrap(), acknowledged);
@@ -109,7 +109,7 @@ async fn without_sync_before_acknowledging_the_same_run_loses() {
     use libra_proto::safety::{Safety, turn_off};
 
     turn_off(&[Safety::SyncBeforeAck]);
-    let wreck = wreck(MemoryBacking::default()).await;
+    let wreck = wreck(MemoryBackend::default()).await;
     fs::remove_file(wreck.dir.path().join("marker")).unwrap();
     let acknowledged = wreck.acknowledged.len();
     assert_eq!(missing_after(wreck).await.unwrap(), acknowledged);

@@ -3,8 +3,8 @@
 use libra_proto::types::JobId;
 use proptest::prelude::*;
 
-use crate::fair::allocate::{grants, shares};
-use crate::fair::model::{Candidate, Contender, Order, PoolShare};
+use crate::fair::allocate::{assignments, shares};
+use crate::fair::model::{Candidate, Contender, PoolShare, SchedulingOrder};
 
 fn share(weight: u32, min_share: u32) -> PoolShare {
     PoolShare {
@@ -36,13 +36,13 @@ fn busy(pools: &[(PoolShare, u32)]) -> Vec<Contender> {
         .collect()
 }
 
-fn pools_of(granted: &[JobId]) -> Vec<u64> {
-    granted.iter().map(|job| job.0 / 1000).collect()
+fn pools_of(assigned: &[JobId]) -> Vec<u64> {
+    assigned.iter().map(|job| job.0 / 1000).collect()
 }
 
-/// The number of slots of each pool after the grants.
-fn after(pools: &[(PoolShare, u32)], granted: &[JobId]) -> Vec<u32> {
-    let got = |n: u64| pools_of(granted).into_iter().filter(|p| *p == n).count();
+/// The number of slots of each pool after the assignments.
+fn after(pools: &[(PoolShare, u32)], assigned: &[JobId]) -> Vec<u32> {
+    let got = |n: u64| pools_of(assigned).into_iter().filter(|p| *p == n).count();
     let pools = pools.iter().zip(0_u64..);
     pools
         .map(|((_, running), n)| running + u32::try_from(got(n)).unwrap())
@@ -55,15 +55,15 @@ fn the_guides_example() {
     // In the order of their names, which breaks ties.
     let (high, interactive, low) = (share(3, 4), share(2, 2), share(1, 1));
     let all_busy = [(high, 0), (interactive, 0), (low, 0)];
-    let granted = grants(Order::Fair, 10, &busy(&all_busy));
-    assert_eq!(after(&all_busy, &granted), [5, 3, 2]);
+    let assigned = assignments(SchedulingOrder::Fair, 10, &busy(&all_busy));
+    assert_eq!(after(&all_busy, &assigned), [5, 3, 2]);
     assert_eq!(shares(10, &[high, interactive, low]), [5, 3, 2]);
     // The pool whose statement ends gets the next slot, so the split stays the same.
     for ended in 0..3 {
         let mut pools = [(high, 5), (interactive, 3), (low, 2)];
         pools[ended].1 -= 1;
-        let granted = grants(Order::Fair, 1, &busy(&pools));
-        assert_eq!(pools_of(&granted), [ended as u64]);
+        let assigned = assignments(SchedulingOrder::Fair, 1, &busy(&pools));
+        assert_eq!(pools_of(&assigned), [ended as u64]);
     }
 }
 
@@ -113,16 +113,19 @@ fn sparks_comparator_by_table() {
         ),
     ];
     for (what, pools, first) in cases {
-        let granted = grants(Order::Fair, 1, &busy(&pools));
-        assert_eq!(pools_of(&granted), [first], "{what}");
+        let assigned = assignments(SchedulingOrder::Fair, 1, &busy(&pools));
+        assert_eq!(pools_of(&assigned), [first], "{what}");
     }
 }
 
 #[test]
 fn ratios_do_not_overflow() {
-    let most = share(u32::MAX, u32::MAX);
-    let pools = [(most, u32::MAX - 1), (most, u32::MAX - 2)];
-    assert_eq!(pools_of(&grants(Order::Fair, 1, &busy(&pools))), [1]);
+    let max = share(u32::MAX, u32::MAX);
+    let pools = [(max, u32::MAX - 1), (max, u32::MAX - 2)];
+    assert_eq!(
+        pools_of(&assignments(SchedulingOrder::Fair, 1, &busy(&pools))),
+        [1]
+    );
 }
 
 #[test]
@@ -131,8 +134,8 @@ fn fifo_goes_by_acceptance_whatever_the_weights() {
         pool(share(1, 0), 0, [2, 5]),
         pool(share(100, 10), 0, [1, 3, 4]),
     ];
-    let granted = grants(Order::Fifo, 4, &pools);
-    assert_eq!(granted, [1, 2, 3, 4].map(JobId));
+    let assigned = assignments(SchedulingOrder::Fifo, 4, &pools);
+    assert_eq!(assigned, [1, 2, 3, 4].map(JobId));
 }
 
 #[test]
@@ -144,8 +147,12 @@ fn fifo_between_pools_counts_the_oldest_that_waits_in_each() {
         }],
         ..pool(share(1, 0), 0, [])
     };
-    let granted = grants(Order::Fifo, 2, &[pool(share(1, 0), 0, [2]), out_of_order]);
-    assert_eq!(granted, [9, 2].map(JobId));
+    let assigned = assignments(
+        SchedulingOrder::Fifo,
+        2,
+        &[pool(share(1, 0), 0, [2]), out_of_order],
+    );
+    assert_eq!(assigned, [9, 2].map(JobId));
 }
 
 #[test]
@@ -154,16 +161,16 @@ fn a_pool_at_its_limit_is_passed_over() {
         max_running: Some(2),
         ..share(9, 9)
     };
-    for order in [Order::Fair, Order::Fifo] {
+    for order in [SchedulingOrder::Fair, SchedulingOrder::Fifo] {
         let pools = [pool(limited, 1, [1, 2, 3]), pool(share(1, 0), 0, [9])];
-        let granted = grants(order, 8, &pools);
-        assert_eq!(granted, [1, 9].map(JobId), "{order:?}");
+        let assigned = assignments(order, 8, &pools);
+        assert_eq!(assigned, [1, 9].map(JobId), "{order:?}");
     }
 }
 
 fn any_share() -> impl Strategy<Value = PoolShare> {
-    let most = prop_oneof![3 => Just(None), 1 => (1_u32..6).prop_map(Some)];
-    (1_u32..8, 0_u32..6, most).prop_map(|(weight, min_share, max_running)| PoolShare {
+    let max = prop_oneof![3 => Just(None), 1 => (1_u32..6).prop_map(Some)];
+    (1_u32..8, 0_u32..6, max).prop_map(|(weight, min_share, max_running)| PoolShare {
         weight,
         min_share,
         max_running,
@@ -192,17 +199,17 @@ fn startable(pool: &Contender) -> usize {
     room.min(pool.candidates.len())
 }
 
-/// How many of its candidates each pool was granted.
-fn given(pools: &[Contender], granted: &[JobId]) -> Vec<usize> {
+/// How many of its candidates each pool was assigned.
+fn given(pools: &[Contender], assigned: &[JobId]) -> Vec<usize> {
     let got = |pool: &Contender| {
         let own = pool.candidates.iter().map(|c| c.job);
-        own.filter(|job| granted.contains(job)).count()
+        own.filter(|job| assigned.contains(job)).count()
     };
     pools.iter().map(got).collect()
 }
 
-fn any_order() -> impl Strategy<Value = Order> {
-    prop_oneof![Just(Order::Fair), Just(Order::Fifo)]
+fn any_order() -> impl Strategy<Value = SchedulingOrder> {
+    prop_oneof![Just(SchedulingOrder::Fair), Just(SchedulingOrder::Fifo)]
 }
 
 proptest! {
@@ -210,10 +217,10 @@ proptest! {
     fn work_conserving_and_within_every_limit(
         order in any_order(), free in 0_u32..24, pools in any_pools(),
     ) {
-        let granted = grants(order, free, &pools);
-        let most: usize = pools.iter().map(startable).sum();
-        prop_assert_eq!(granted.len(), most.min(free as usize));
-        for (pool, got) in pools.iter().zip(given(&pools, &granted)) {
+        let assigned = assignments(order, free, &pools);
+        let max: usize = pools.iter().map(startable).sum();
+        prop_assert_eq!(assigned.len(), max.min(free as usize));
+        for (pool, got) in pools.iter().zip(given(&pools, &assigned)) {
             prop_assert!(got <= startable(pool));
         }
     }
@@ -222,11 +229,11 @@ proptest! {
     fn a_pool_starts_its_own_in_its_own_order(
         order in any_order(), free in 0_u32..24, pools in any_pools(),
     ) {
-        let granted = grants(order, free, &pools);
-        for (pool, got) in pools.iter().zip(given(&pools, &granted)) {
+        let assigned = assignments(order, free, &pools);
+        for (pool, got) in pools.iter().zip(given(&pools, &assigned)) {
             let own: Vec<JobId> = pool.candidates.iter().map(|c| c.job).collect();
             let started: Vec<JobId> =
-                granted.iter().copied().filter(|job| own.contains(job)).collect();
+                assigned.iter().copied().filter(|job| own.contains(job)).collect();
             prop_assert_eq!(&own[..got], &started[..]);
         }
     }
@@ -234,11 +241,11 @@ proptest! {
     #[test]
     fn a_total_order_gives_one_answer(free in 0_u32..24, pools in any_pools()) {
         // Slot by slot or all at once is the same.
-        let at_once = grants(Order::Fair, free, &pools);
+        let at_once = assignments(SchedulingOrder::Fair, free, &pools);
         let mut pools = pools;
         let mut one_by_one = Vec::new();
         for _ in 0..free {
-            let Some(job) = grants(Order::Fair, 1, &pools).first().copied() else { break };
+            let Some(job) = assignments(SchedulingOrder::Fair, 1, &pools).first().copied() else { break };
             let n = (job.0 % 10) as usize;
             pools[n].running += 1;
             pools[n].candidates.remove(0);
@@ -307,7 +314,7 @@ proptest! {
             }
             let now: Vec<_> = pools.iter().copied().zip(running.iter().copied()).collect();
             let free = slots - running.iter().sum::<u32>();
-            running = after(&now, &grants(Order::Fair, free, &busy(&now)));
+            running = after(&now, &assignments(SchedulingOrder::Fair, free, &busy(&now)));
         }
         for (n, (has, share)) in running.iter().zip(&ideal).enumerate() {
             prop_assert!(has.abs_diff(*share) <= 1, "pool {n}: {running:?}, share {ideal:?}");

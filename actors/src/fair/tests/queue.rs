@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use libra_proto::types::{EntryState, JobId, QueueEntry};
 use proptest::prelude::*;
 
-use crate::fair::model::Order;
+use crate::fair::model::SchedulingOrder;
 use crate::fair::queue::Queue;
 
 const WAITING: EntryState = EntryState::Waiting { open: true };
@@ -29,8 +29,8 @@ fn queue(entries: &[(u64, &str, &str, EntryState)]) -> Queue {
     Queue::of(&entries)
 }
 
-fn head(queue: &mut Queue, order: Order, most: u32) -> Vec<u64> {
-    let head = queue.head(order, most);
+fn head(queue: &mut Queue, order: SchedulingOrder, max: u32) -> Vec<u64> {
+    let head = queue.head(order, max);
     head.iter().map(|candidate| candidate.job.0).collect()
 }
 
@@ -41,8 +41,8 @@ fn fifo_is_by_acceptance() {
         (1, "ann", "s", WAITING),
         (2, "bob", "t", WAITING),
     ]);
-    assert_eq!(head(&mut queue, Order::Fifo, 9), [1, 2, 3]);
-    assert_eq!(head(&mut queue, Order::Fifo, 1), [1]);
+    assert_eq!(head(&mut queue, SchedulingOrder::Fifo, 9), [1, 2, 3]);
+    assert_eq!(head(&mut queue, SchedulingOrder::Fifo, 1), [1]);
 }
 
 #[test]
@@ -56,9 +56,12 @@ fn fair_is_even_between_users_then_sessions_then_by_acceptance() {
         (6, "bob", "u", WAITING),
         (7, "cem", "v", WAITING),
     ]);
-    assert_eq!(head(&mut queue, Order::Fair, 9), [1, 5, 7, 4, 6, 2, 3]);
+    assert_eq!(
+        head(&mut queue, SchedulingOrder::Fair, 9),
+        [1, 5, 7, 4, 6, 2, 3]
+    );
     let oldest: Vec<u64> = queue
-        .head(Order::Fair, 4)
+        .head(SchedulingOrder::Fair, 4)
         .iter()
         .map(|c| c.oldest.0)
         .collect();
@@ -78,7 +81,7 @@ fn fair_counts_what_is_held() {
         (4, "bob", "t", WAITING),
     ]);
     assert_eq!((queue.waiting(), queue.holding()), (3, 1));
-    assert_eq!(head(&mut queue, Order::Fair, 9), [3, 2, 4]);
+    assert_eq!(head(&mut queue, SchedulingOrder::Fair, 9), [3, 2, 4]);
 }
 
 #[test]
@@ -92,7 +95,7 @@ fn a_pool_of_one_slot_goes_round_between_users() {
     ]);
     let mut order = Vec::new();
     for now in 1..=5 {
-        let job = head(&mut queue, Order::Fair, 1)[0];
+        let job = head(&mut queue, SchedulingOrder::Fair, 1)[0];
         let (user, session) = if job < 4 { ("ann", "s") } else { ("bob", "t") };
         for state in [EntryState::Holding, EntryState::Ended] {
             queue.put(&QueueEntry {
@@ -113,12 +116,12 @@ fn sessions_that_are_not_open_are_passed_over() {
         (2, "ann", "s", SHUT),
         (3, "bob", "t", WAITING),
     ]);
-    for order in [Order::Fifo, Order::Fair] {
+    for order in [SchedulingOrder::Fifo, SchedulingOrder::Fair] {
         assert_eq!(head(&mut queue, order, 9), [3]);
     }
     queue.set_open(&"s".parse().unwrap(), true);
     queue.set_open(&"t".parse().unwrap(), false);
-    for order in [Order::Fifo, Order::Fair] {
+    for order in [SchedulingOrder::Fifo, SchedulingOrder::Fair] {
         assert_eq!(head(&mut queue, order, 9), [1, 2]);
     }
     assert_eq!(queue.waiting(), 3);
@@ -134,7 +137,7 @@ fn what_is_forgotten_is_gone() {
         queue.forget(JobId(job));
     }
     assert_eq!((queue.waiting(), queue.holding()), (0, 0));
-    assert!(queue.head(Order::Fair, 9).is_empty());
+    assert!(queue.head(SchedulingOrder::Fair, 9).is_empty());
 }
 
 #[test]
@@ -187,7 +190,7 @@ proptest! {
         }
         let mut anew = Queue::of(&last.into_values().collect::<Vec<_>>());
         prop_assert_eq!((queue.waiting(), queue.holding()), (anew.waiting(), anew.holding()));
-        for order in [Order::Fifo, Order::Fair] {
+        for order in [SchedulingOrder::Fifo, SchedulingOrder::Fair] {
             let heads = (queue.head(order, 50), anew.head(order, 50));
             prop_assert_eq!(&heads.0, &heads.1);
             prop_assert_eq!(queue.head(order, 50), heads.0, "asking changes nothing");

@@ -21,7 +21,7 @@ use super::state::{Phase, State};
 
 type Me = ActorRef<Message>;
 
-/// Pause after a batch of grants that started no statement or has an unknown outcome.
+/// Pause after a batch of assignments that started no statement or has an unknown outcome.
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn handle(me: &Me, message: Message, state: &mut State) {
@@ -45,7 +45,7 @@ pub(super) async fn handle(me: &Me, message: Message, state: &mut State) {
             pool,
             candidates,
         } => offered(me, state, round, &pool, candidates),
-        Message::Granted(result) => granted(me, state, &result).await,
+        Message::Assigned(result) => assigned(me, state, &result).await,
         Message::StartPool(pool) => {
             state.pools.release(&pool);
             ensure(me, state, &pool).await;
@@ -109,7 +109,7 @@ fn give_up(me: &Me, state: &mut State, pool: &str) {
     }
 }
 
-/// Starts a scheduling round, unless one is in progress or no slot can be granted.
+/// Starts a scheduling round, unless one is in progress or no slot can be assigned.
 async fn start_round(me: &Me, state: &mut State) {
     state.has_changed = true;
     if !matches!(state.phase, Phase::Idle) {
@@ -152,7 +152,7 @@ fn offered(me: &Me, state: &mut State, round: u64, pool: &str, candidates: Vec<C
     }
 }
 
-/// Proposes the grants once all pools have answered.
+/// Proposes the assignments once all pools have answered.
 fn decide(me: &Me, state: &mut State) {
     let round = match std::mem::replace(&mut state.phase, Phase::Idle) {
         Phase::Asking(round) if round.is_complete() => round,
@@ -161,32 +161,32 @@ fn decide(me: &Me, state: &mut State) {
             return;
         }
     };
-    let grants = round.grants();
-    if grants.jobs.is_empty() {
+    let assignments = round.assignments();
+    if assignments.jobs.is_empty() {
         if state.has_changed {
             let _ = me.cast(Message::Check);
         }
         return;
     }
     let batch = StartStatements {
-        jobs: grants.jobs.iter().map(|job| job.0).collect(),
+        jobs: assignments.jobs.iter().map(|job| job.0).collect(),
     };
     let (me, leader) = (me.clone(), state.leader.clone());
     let task = tokio::spawn(async move {
         let result = leader.propose(command::Kind::StartStatements(batch)).await;
-        let _ = me.cast(Message::Granted(result));
+        let _ = me.cast(Message::Assigned(result));
     });
-    state.phase = Phase::Granting {
-        jobs: grants.by_pool,
+    state.phase = Phase::Assigning {
+        jobs: assignments.by_pool,
         _task: AbortOnDrop(task.abort_handle()),
     };
 }
 
-/// Handles the outcome of a batch of grants. The pools read the statements of the batch again, and the next round
+/// Handles the outcome of a batch of assignments. The pools read the statements of the batch again, and the next round
 /// starts. If the outcome is unknown, the next round is delayed, so that the batch has time to be applied. A batch that
-/// is applied even later does no harm, because `apply` checks each grant.
-async fn granted(me: &Me, state: &mut State, result: &Proposed) {
-    if let Phase::Granting { jobs, .. } = std::mem::replace(&mut state.phase, Phase::Idle) {
+/// is applied even later does no harm, because `apply` checks each assignment.
+async fn assigned(me: &Me, state: &mut State, result: &Proposed) {
+    if let Phase::Assigning { jobs, .. } = std::mem::replace(&mut state.phase, Phase::Idle) {
         refresh_pools(state, jobs);
     }
     match result {
@@ -199,7 +199,7 @@ async fn granted(me: &Me, state: &mut State, result: &Proposed) {
         Proposed::Rejected(rejection) if rejection.code() == RejectionCode::StaleTerm => {
             tracing::debug!(
                 term = state.leader.term(),
-                "the slots were granted in an old term"
+                "the slots were assigned in an old term"
             );
         }
         Proposed::Rejected(rejection) => {

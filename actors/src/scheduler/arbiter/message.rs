@@ -16,7 +16,7 @@ pub(crate) enum Message {
     Changed(Changes, Arc<Handled>),
     /// Some changes were missed, so all pools of this endpoint must read their statements again.
     Reread(Arc<Handled>),
-    /// Check whether a slot can be granted.
+    /// Check whether a slot can be assigned.
     Check,
     /// The response of a pool: the statements that it would start next.
     Offered {
@@ -25,8 +25,8 @@ pub(crate) enum Message {
         /// The statements that the pool would start next, in the order in which they would start.
         candidates: Vec<Candidate>,
     },
-    /// Outcome of the pending batch of grants.
-    Granted(Proposed),
+    /// Outcome of the pending batch of assignments.
+    Assigned(Proposed),
     /// Start this pool's actor: its restart delay is over.
     StartPool(String),
     /// Crash the actor of this pool, for tests.

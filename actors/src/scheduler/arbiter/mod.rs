@@ -1,10 +1,10 @@
-//! The arbiter of one endpoint. It is the only actor that grants the endpoint's slots.
+//! The arbiter of one endpoint. It is the only actor that assigns the endpoint's slots.
 //!
 //! After a change in the registry, the arbiter reads the number of free slots and requests candidates from the
 //! pool actors, which are its children. It selects statements by the rules of [`crate::fair`], and commits the
-//! grants in one batch.
+//! assignments in one batch.
 //!
-//! **Invariant:** the arbiter stores neither a queue nor the number of slots, and at most one batch of grants is
+//! **Invariant:** the arbiter stores neither a queue nor the number of slots, and at most one batch of assignments is
 //! pending. After each batch, whatever its outcome, the pools read the statements of the batch again before the
 //! next round.
 
@@ -20,7 +20,7 @@ use crate::leader::LeaderHandle;
 use crate::restart::RestartPolicy;
 
 pub(crate) use message::{Changes, Message};
-pub use round::{Grants, Round};
+pub use round::{Assignments, Round};
 use state::State;
 
 pub(crate) struct Arbiter;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::types::{EndpointDemand, JobId, PoolDemand};
 
-use crate::fair::allocate::grants;
+use crate::fair::allocate::assignments;
 use crate::fair::model::{Candidate, Contender, PoolShare};
 
 /// The state of one scheduling round.
@@ -21,7 +21,7 @@ pub struct Round {
 
 /// Result of a round: the statements that get a slot.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Grants {
+pub struct Assignments {
     /// The statements in the order in which they start.
     pub jobs: Vec<JobId>,
     /// The same statements, by pool.
@@ -29,7 +29,7 @@ pub struct Grants {
 }
 
 impl Round {
-    /// Starts a round with the current `demand` of an endpoint; `None` if no slot can be granted.
+    /// Starts a round with the current `demand` of an endpoint; `None` if no slot can be assigned.
     pub fn of(demand: EndpointDemand) -> Option<Self> {
         let round = Self {
             demand,
@@ -74,8 +74,8 @@ impl Round {
         self.awaited.is_empty()
     }
 
-    /// Decides the grants, from the candidates of all pools.
-    pub fn grants(mut self) -> Grants {
+    /// Decides the assignments, from the candidates of all pools.
+    pub fn assignments(mut self) -> Assignments {
         let contenders: Vec<Contender> = self
             .demand
             .pools
@@ -86,17 +86,17 @@ impl Round {
                 candidates: self.offers.get(&pool.name).cloned().unwrap_or_default(),
             })
             .collect();
-        let jobs = grants(self.demand.order.into(), self.free(), &contenders);
-        let granted: BTreeSet<JobId> = jobs.iter().copied().collect();
+        let jobs = assignments(self.demand.order.into(), self.free(), &contenders);
+        let assigned: BTreeSet<JobId> = jobs.iter().copied().collect();
         let mut by_pool = BTreeMap::new();
         for (pool, offered) in std::mem::take(&mut self.offers) {
             let offered = offered.into_iter().map(|candidate| candidate.job);
-            let own: Vec<JobId> = offered.filter(|job| granted.contains(job)).collect();
+            let own: Vec<JobId> = offered.filter(|job| assigned.contains(job)).collect();
             if !own.is_empty() {
                 by_pool.insert(pool, own);
             }
         }
-        Grants { jobs, by_pool }
+        Assignments { jobs, by_pool }
     }
 
     fn free(&self) -> u32 {

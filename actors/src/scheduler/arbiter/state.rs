@@ -34,8 +34,8 @@ pub(super) enum Phase {
     Idle,
     /// Waits for the candidates of the pools.
     Asking(Round),
-    /// Waits for the commit of a batch of grants.
-    Granting {
+    /// Waits for the commit of a batch of assignments.
+    Assigning {
         /// The statements of the batch, by pool.
         jobs: BTreeMap<String, Vec<JobId>>,
         /// Aborts the proposal when the actor stops.

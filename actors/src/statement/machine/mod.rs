@@ -26,7 +26,9 @@ pub(super) const MAY_HAVE_WRITTEN: &str =
 /// Why a statement cannot continue if Spark refuses all connections.
 const ENDED: &str = "the Spark process has ended";
 
-pub use terms::{Action, End, Event, Facts, Failure, Intents, KnownStatus, Limits, Now, Stopped};
+pub use terms::{
+    Action, End, Event, Failure, Intents, KnownStatus, Limits, Now, RecoveryState, Stopped,
+};
 
 /// How the statement ends once its operation id is poisoned.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,15 +61,15 @@ pub struct Machine {
 
 impl Machine {
     /// Creates the state machine of a statement.
-    pub fn new(limits: Limits, facts: Facts) -> Self {
+    pub fn new(limits: Limits, recovery: RecoveryState) -> Self {
         Self {
             limits,
-            remembers_operations: facts.remembers_operations,
-            seen: facts.seen,
-            stored_whole: facts.stored_whole,
-            only_reads: facts.only_reads,
-            session_continues: facts.session_continues,
-            sent: !facts.fresh,
+            remembers_operations: recovery.remembers_operations,
+            seen: recovery.seen,
+            stored_whole: recovery.stored_whole,
+            only_reads: recovery.only_reads,
+            session_continues: recovery.session_continues,
+            sent: !recovery.fresh,
             first_send: false,
             intents: Intents::default(),
             refused_since: None,

@@ -38,7 +38,7 @@ impl Default for Limits {
 
 /// What is known about a statement when its runner starts.
 #[derive(Debug, Clone, Copy)]
-pub struct Facts {
+pub struct RecoveryState {
     /// True if the statement became `running` under this session actor. Then it was certainly not sent to Spark yet.
     pub fresh: bool,
     /// Whether Spark refuses to run an operation id twice, even after the first operation was released.

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const FRESH: Facts = Facts {
+const FRESH: RecoveryState = RecoveryState {
     fresh: true,
     remembers_operations: true,
     seen: false,
@@ -12,7 +12,7 @@ const FRESH: Facts = Facts {
     only_reads: false,
     session_continues: false,
 };
-const RECOVERED: Facts = Facts {
+const RECOVERED: RecoveryState = RecoveryState {
     fresh: false,
     ..FRESH
 };
@@ -29,8 +29,8 @@ fn at(monotonic_ms: u64) -> Now {
     }
 }
 
-fn machine(facts: Facts) -> Machine {
-    Machine::new(Limits::default(), facts)
+fn machine(recovery: RecoveryState) -> Machine {
+    Machine::new(Limits::default(), recovery)
 }
 
 fn class_of(action: &Action) -> &str {
@@ -44,8 +44,8 @@ fn class_of(action: &Action) -> &str {
 }
 
 /// A machine that has tried to attach to its operation, which Spark does not know. Also returns the next action.
-fn not_found(facts: Facts) -> (Machine, Action) {
-    let mut machine = machine(facts);
+fn not_found(recovery: RecoveryState) -> (Machine, Action) {
+    let mut machine = machine(recovery);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Reattach);
     let action = machine.on(Event::Failed(Failure::NotFound), at(1));
     (machine, action)
@@ -53,7 +53,7 @@ fn not_found(facts: Facts) -> (Machine, Action) {
 
 #[test]
 fn a_statement_that_was_just_sent_is_left_alone_until_spark_has_started_it() {
-    let mut machine = machine(Facts {
+    let mut machine = machine(RecoveryState {
         fresh: false,
         ..FRESH
     });
@@ -124,7 +124,7 @@ fn a_cancel_that_comes_while_spark_is_asked_is_honoured() {
 
 #[test]
 fn nothing_is_sent_again_once_a_response_was_seen() {
-    let (mut machine, _) = not_found(Facts {
+    let (mut machine, _) = not_found(RecoveryState {
         seen: true,
         ..RECOVERED
     });
@@ -138,7 +138,7 @@ fn nothing_is_sent_again_once_a_response_was_seen() {
 /// result is lost.
 #[test]
 fn what_may_have_been_seen_is_taken_from_its_first_response_on() {
-    let perhaps = Facts {
+    let perhaps = RecoveryState {
         seen: true,
         ..RECOVERED
     };
@@ -164,7 +164,7 @@ fn what_may_have_been_seen_is_taken_from_its_first_response_on() {
 
 #[test]
 fn nothing_is_sent_again_to_a_server_without_memory() {
-    let (_, action) = not_found(Facts {
+    let (_, action) = not_found(RecoveryState {
         remembers_operations: false,
         ..RECOVERED
     });
@@ -189,7 +189,7 @@ fn a_forgotten_write_is_unknown_even_if_it_was_cancelled() {
         (Failure::Sealed, false, Intents::default(), unknown),
         (Failure::Sealed, false, CANCEL, ""),
     ] {
-        let mut machine = machine(Facts {
+        let mut machine = machine(RecoveryState {
             only_reads,
             ..RECOVERED
         });
@@ -309,7 +309,7 @@ fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its
     };
     assert!(needs_cleanup);
 
-    let mut reads = machine(Facts {
+    let mut reads = machine(RecoveryState {
         only_reads: true,
         ..FRESH
     });
@@ -454,7 +454,7 @@ fn disconnected_is_not_reattached_before_the_epoch_is_confirmed() {
 /// A crash can leave a poisoned id behind. Then Spark has responses of the poison, not of the statement.
 #[test]
 fn a_lost_position_of_a_cancelled_statement_ends_it_cancelled() {
-    let mut machine = machine(Facts {
+    let mut machine = machine(RecoveryState {
         seen: true,
         ..RECOVERED
     });
@@ -522,20 +522,20 @@ fn tried_for(failure: &Failure, responses: usize, attempt_ms: u64) -> u64 {
 
 #[test]
 fn a_stopped_spark_context_ends_a_statement_at_once_and_is_named() {
-    let reads = Facts {
+    let reads = RecoveryState {
         only_reads: true,
         ..FRESH
     };
-    for (facts, refused, class) in [
+    for (recovery, refused, class) in [
         (FRESH, true, "LIBRA_SPARK_UNREACHABLE"),
         // The statement may have written data before the SparkContext stopped.
         (FRESH, false, "LIBRA_OUTCOME_UNKNOWN"),
         (reads, false, "LIBRA_SPARK_UNREACHABLE"),
     ] {
-        let mut machine = machine(facts);
+        let mut machine = machine(recovery);
         machine.on(Event::Begin, at(0));
         let ended = machine.on(Event::Failed(Failure::ContextStopped { refused }), at(1));
-        assert_eq!(class_of(&ended), class, "{facts:?} {refused}");
+        assert_eq!(class_of(&ended), class, "{recovery:?} {refused}");
         assert!(format!("{ended:?}").contains("SparkContext"), "{ended:?}");
     }
 }
@@ -566,7 +566,7 @@ fn a_java_error_ends_a_statement_that_runs_no_more() {
         (true, KnownStatus::Running, ""),
         (true, KnownStatus::Succeeded, ""),
     ] {
-        let mut machine = machine(Facts {
+        let mut machine = machine(RecoveryState {
             only_reads,
             ..FRESH
         });
@@ -686,8 +686,8 @@ proptest! {
         cancel: bool,
         choices in prop::collection::vec((0_usize..24, 0_u64..60_000), 1..80),
     ) {
-        let facts = Facts { fresh, remembers_operations: remembers, ..FRESH };
-        let mut machine = machine(facts);
+        let recovery = RecoveryState { fresh, remembers_operations: remembers, ..FRESH };
+        let mut machine = machine(recovery);
         let (mut now, mut seen, mut reached) = (0, false, !fresh);
         let mut cut_off = false;
         let mut action = machine.on(Event::Begin, at(0));

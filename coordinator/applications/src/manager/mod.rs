@@ -106,7 +106,7 @@ mod tests {
     use libra_proto::registry::ApplicationRecord;
 
     use super::*;
-    use crate::command::{self, Order};
+    use crate::command::{self, LaunchSpec};
 
     fn pairs(text: &str) -> Conf {
         let pairs = text.split_whitespace();
@@ -132,7 +132,7 @@ mod tests {
             ..ApplicationRecord::default()
         };
         let url = "http://node:8080/spark/libra-spark-pools.jar";
-        let order = Order {
+        let spec = LaunchSpec {
             config,
             application: &application,
             secret: "s3cret",
@@ -140,14 +140,14 @@ mod tests {
             coordinators: &["http://a:1".to_owned(), "http://b:2".to_owned()],
             jar: &command::jar(&config.spark.launch, Path::new("/d/libra.jar"), url),
         };
-        let mut conf = order.conf();
+        let mut conf = spec.conf();
         let options = conf.remove("spark.driver.extraJavaOptions").unwrap();
         assert!(options.contains("-XX:+ExitOnOutOfMemoryError"), "{options}");
         assert_eq!(conf.remove("spark.scheduler.mode").as_deref(), Some("FAIR"));
         for (key, value) in STOP_SETTINGS {
             assert_eq!(conf.remove(key).as_deref(), Some(value), "{key}");
         }
-        (order.arguments(Path::new("/d/x.conf")).join(" "), conf)
+        (spec.arguments(Path::new("/d/x.conf")).join(" "), conf)
     }
 
     /// The settings of an application that is launched with `conf`.

@@ -13,7 +13,7 @@ use libra_config::data_folder::original_umask;
 use percent_encoding::percent_decode_str;
 use tokio::process::Command;
 
-use super::{CLASS, DriverState, JAVA_OPTIONS, Order, SubmitError, Target};
+use super::{CLASS, DriverState, JAVA_OPTIONS, LaunchSpec, SubmitError, Target};
 
 /// A submission id is this word, the process id, and [`machine`].
 const PROCESS: &str = "process";
@@ -33,17 +33,17 @@ impl Local {
         }
     }
 
-    fn start(&self, order: &Order) -> io::Result<Option<u32>> {
+    fn start(&self, spec: &LaunchSpec) -> io::Result<Option<u32>> {
         fs::create_dir_all(&self.folder)?;
         // A repeated submission gets another folder.
-        let name = format!("{}.{}.", order.batch, order.attempt);
+        let name = format!("{}.{}.", spec.batch, spec.attempt);
         let folder = tempfile::Builder::new()
             .prefix(&name)
             .tempdir_in(&self.folder)?
             .keep();
         let output = File::create(folder.join("driver.out"))?;
         // The driver has a working directory of its own, so relative paths would be wrong.
-        let jar = order.jar.strip_prefix("file:").unwrap_or(&order.jar);
+        let jar = spec.jar.strip_prefix("file:").unwrap_or(&spec.jar);
         let jar = percent_decode_str(jar).decode_utf8_lossy();
         let jar = std::path::absolute(&*jar)?;
         let java = std::env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin/java"));
@@ -55,12 +55,12 @@ impl Local {
             .arg(java.unwrap_or_else(|| "java".into()))
             .args(JAVA_OPTIONS)
             .args(["-cp", &class_path, CLASS])
-            .args(order.arguments())
+            .args(spec.arguments())
             .current_dir(folder)
             .env_clear()
             .envs(inherited_environment())
             .env("SPARK_HOME", &self.spark_home)
-            .envs(&order.environment)
+            .envs(&spec.environment)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output)
@@ -72,8 +72,8 @@ impl Local {
 
 #[async_trait]
 impl Target for Local {
-    async fn submit(&self, order: &Order) -> Result<String, SubmitError> {
-        let process = self.start(order).map_err(|error| {
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError> {
+        let process = self.start(spec).map_err(|error| {
             SubmitError::Refused(format!("cannot start the driver on this machine: {error}"))
         })?;
         let process = process.unwrap_or_default();

@@ -21,7 +21,7 @@ const JAVA_OPTIONS: [&str; 3] = ["-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopA
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Everything that the driver of a batch needs.
-pub(crate) struct Order {
+pub(crate) struct LaunchSpec {
     /// The id of the batch, such as `batch-1`.
     pub(crate) batch: String,
     /// Number of the launch. It is part of names that must differ between launches.
@@ -39,7 +39,7 @@ pub(crate) struct Order {
     pub(crate) conf: BTreeMap<String, String>,
 }
 
-impl Order {
+impl LaunchSpec {
     /// The arguments of [`CLASS`].
     fn arguments(&self) -> [String; 2] {
         [self.batch.clone(), self.coordinators.join(",")]
@@ -87,7 +87,7 @@ pub(crate) struct ListedDriver {
 #[async_trait]
 pub(crate) trait Target: Send + Sync {
     /// Starts a driver. Returns the id that the cluster manager has given to it.
-    async fn submit(&self, order: &Order) -> Result<String, SubmitError>;
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError>;
 
     /// The state of a driver; `None` if the cluster manager does not answer.
     async fn state(&self, submission: &str) -> Option<DriverState>;

@@ -9,7 +9,7 @@ use reqwest::{Client, RequestBuilder};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{CLASS, DriverState, JAVA_OPTIONS, Order, REQUEST_TIMEOUT, SubmitError, Target};
+use super::{CLASS, DriverState, JAVA_OPTIONS, LaunchSpec, REQUEST_TIMEOUT, SubmitError, Target};
 
 const SCHEME: &str = "spark://";
 /// The setting with the port of the submission server, and its default.
@@ -55,7 +55,7 @@ impl Standalone {
     pub(super) fn new(launch: &Launch) -> Result<Self, String> {
         let servers = servers(launch);
         let url = servers.first().map_or("", String::as_str);
-        let client = libra_cli::http_client(url).timeout(REQUEST_TIMEOUT);
+        let client = libra_api::http_client(url).timeout(REQUEST_TIMEOUT);
         let client = client.build().map_err(|error| error.to_string())?;
         Ok(Self {
             client,
@@ -81,8 +81,8 @@ impl Standalone {
 
 #[async_trait]
 impl Target for Standalone {
-    async fn submit(&self, order: &Order) -> Result<String, SubmitError> {
-        let body = submission(order);
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError> {
+        let body = submission(spec);
         let create = |server: &str| self.client.post(format!("{server}/create")).json(&body);
         let answer = self.ask(create).await.map_err(SubmitError::Unknown)?;
         if answer.success && !answer.submission_id.is_empty() {
@@ -140,10 +140,10 @@ fn urls(launch: &Launch, port: (&str, &str), path: &str) -> Vec<String> {
 }
 
 /// The request that starts a driver.
-fn submission(order: &Order) -> Value {
-    let memory = order.conf.get(DRIVER_MEMORY.0);
+fn submission(spec: &LaunchSpec) -> Value {
+    let memory = spec.conf.get(DRIVER_MEMORY.0);
     let mut properties = BTreeMap::from([
-        ("spark.app.name", order.batch.as_str()),
+        ("spark.app.name", spec.batch.as_str()),
         // The worker reserves this memory. The user's program gets the memory; the driver's own JVM needs almost none.
         (
             DRIVER_MEMORY.0,
@@ -160,10 +160,10 @@ fn submission(order: &Order) -> Value {
         "action": "CreateSubmissionRequest",
         // The master does not compare this version with its own.
         "clientSparkVersion": "4.0.0",
-        "appResource": order.jar,
+        "appResource": spec.jar,
         "mainClass": CLASS,
-        "appArgs": order.arguments(),
-        "environmentVariables": order.environment,
+        "appArgs": spec.arguments(),
+        "environmentVariables": spec.environment,
         "sparkProperties": properties,
     })
 }

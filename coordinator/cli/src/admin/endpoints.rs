@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
-    AddEndpointRequest, ChangeEndpointRequest, Endpoint, ListEndpointsRequest,
-    ListEndpointsResponse, Reachable, RemoveEndpointRequest, StayingSession,
+    AddEndpointRequest, BlockedSession, ChangeEndpointRequest, Endpoint, ListEndpointsRequest,
+    ListEndpointsResponse, Reachable, RemoveEndpointRequest,
 };
 use serde::Serialize;
 
@@ -136,7 +136,7 @@ pub(super) async fn endpoints(
 fn show(
     sink: &Sink,
     endpoint: Option<Endpoint>,
-    stays: Vec<StayingSession>,
+    stays: Vec<BlockedSession>,
     done: &str,
 ) -> Result<(), AdminError> {
     let endpoint = endpoint.unwrap_or_default();
@@ -154,12 +154,12 @@ struct ChangedEndpoint {
     endpoints: Vec<Endpoint>,
     /// The sessions that do not leave the drained endpoint.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    stays: Vec<StayingSession>,
+    stays: Vec<BlockedSession>,
 }
 
 impl Printable for ChangedEndpoint {
     fn page(&self, _now: DateTime<Utc>) -> Page {
-        let row = |stays: &StayingSession| {
+        let row = |stays: &BlockedSession| {
             vec![
                 ("STAYING SESSION", Cell::key(&stays.session_id)),
                 ("WOULD LOSE", Cell::text(&stays.loses)),

@@ -8,7 +8,7 @@ use libra_proto::registry::{
     ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
     command,
 };
-use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
+use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL};
 
 use super::table::{DEFAULT_SESSION, MODE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::{Config, Key};
@@ -17,31 +17,22 @@ use crate::{Config, Key};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RegistrySettings {
     /// The feature level in use.
-    pub(super) level: u32,
+    pub level: u32,
     /// The highest feature level that all nodes support.
-    pub(super) level_of_nodes: u32,
-    pub(super) settings: Option<Settings>,
-    pub(super) chosen: Option<ChosenSettings>,
+    pub level_of_nodes: u32,
+    pub settings: Option<Settings>,
+    pub chosen: Option<ChosenSettings>,
 }
 
 /// An invalid change of a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mistake {
+pub struct InvalidSetting {
     pub name: String,
     pub value: String,
     pub allowed: String,
 }
 
 impl RegistrySettings {
-    pub fn of(registry: &Registry) -> Self {
-        Self {
-            level: registry.feature_level(),
-            level_of_nodes: registry.level_of_nodes().unwrap_or_default(),
-            settings: registry.settings().copied(),
-            chosen: registry.chosen_settings().cloned(),
-        }
-    }
-
     /// Returns the configuration that a node uses: `own`, overridden by the settings of the cluster.
     pub fn effective_config(&self, own: &Config) -> Config {
         let mut config = match &self.chosen {
@@ -173,7 +164,7 @@ pub fn next_change_command(
     own: &Config,
     known: &RegistrySettings,
     changes: &[(String, Option<String>)],
-) -> Result<Option<command::Kind>, Vec<Mistake>> {
+) -> Result<Option<command::Kind>, Vec<InvalidSetting>> {
     let mut mistakes = Vec::new();
     let mut values = BTreeMap::new();
     for (name, value) in changes {
@@ -226,7 +217,7 @@ pub fn next_change_command(
         let allowed = format!("{allowed} ({why})");
         let names = paths.iter().filter_map(|path| Key::find(path));
         let changed = names.filter(|key| values.contains_key(key.name()));
-        let mistakes: Vec<Mistake> = changed
+        let mistakes: Vec<InvalidSetting> = changed
             .map(|key| mistake(key.name(), value_of(changes, key.name()), allowed.as_str()))
             .collect();
         // A contradiction is a mistake only if it involves a changed setting. So a user can still change an unrelated
@@ -243,8 +234,8 @@ pub fn next_change_command(
     Ok(known.put(own, chosen, mode, default_session))
 }
 
-fn mistake(name: &str, value: Option<&str>, allowed: impl Into<String>) -> Mistake {
-    Mistake {
+fn mistake(name: &str, value: Option<&str>, allowed: impl Into<String>) -> InvalidSetting {
+    InvalidSetting {
         name: name.to_owned(),
         value: value.unwrap_or("the default").to_owned(),
         allowed: allowed.into(),
@@ -287,265 +278,4 @@ fn checked(name: &str, value: Option<&str>) -> Result<(&'static str, Option<Stri
     let mut config = Config::default();
     key.put(&mut config, value)?;
     Ok((setting.name, Some((setting.read)(&config))))
-}
-
-#[cfg(test)]
-mod tests {
-    use libra_proto::registry::{Command, NodeRecord, RegisterNode, applied};
-    use libra_proto::types::NodeId;
-    use libra_raft::registry::OLDEST_LEVEL;
-
-    use super::*;
-    use crate::Authentication;
-
-    /// A registry that applies commands at once.
-    #[derive(Default)]
-    struct Cluster(Registry);
-
-    impl Cluster {
-        fn apply(&mut self, kind: command::Kind) {
-            let index = self.0.applied_index() + 1;
-            let command = Command {
-                kind: Some(kind),
-                ..Command::default()
-            };
-            let applied = self.0.apply(index, 1, &command, &mut Vec::new());
-            let refused = matches!(applied.result, Some(applied::Result::Rejected(_)));
-            assert!(!refused, "{command:?}: {applied:?}");
-        }
-
-        fn register(&mut self, node_id: u64, feature_level: u32) {
-            let node = NodeRecord {
-                node_id,
-                feature_level,
-                boot_id: feature_level.to_string(),
-                ..NodeRecord::default()
-            };
-            self.apply(command::Kind::RegisterNode(RegisterNode {
-                node: Some(node),
-            }));
-        }
-
-        /// Starts a node of this version.
-        fn start(&mut self, own: &Config) {
-            self.register(own.node.id.0, FEATURE_LEVEL);
-            let mut commands = 0;
-            while let Some(command) = next_startup_command(own, &RegistrySettings::of(&self.0)) {
-                self.apply(command);
-                commands += 1;
-                assert!(commands < 10, "a start changes the settings for ever");
-            }
-        }
-
-        fn change(&mut self, own: &Config, changes: &[(&str, Option<&str>)]) -> Vec<Mistake> {
-            let text = |text: &str| text.to_owned();
-            let changes: Vec<_> = changes
-                .iter()
-                .map(|(name, value)| (text(name), value.map(text)))
-                .collect();
-            loop {
-                match next_change_command(own, &RegistrySettings::of(&self.0), &changes) {
-                    Ok(Some(command)) => self.apply(command),
-                    Ok(None) => return Vec::new(),
-                    Err(mistakes) => return mistakes,
-                }
-            }
-        }
-
-        fn effective_config(&self, own: &Config) -> Config {
-            RegistrySettings::of(&self.0).effective_config(own)
-        }
-    }
-
-    fn node(id: u64) -> Config {
-        let mut config = Config::default();
-        config.node.id = NodeId(id);
-        for peer in 1..=3 {
-            let address = format!("host-{peer}:9090").parse().unwrap();
-            config.cluster.peers.insert(NodeId(peer), address);
-        }
-        config
-    }
-
-    #[test]
-    fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
-        let mut cluster = Cluster::default();
-        let mut first = node(1);
-        first.session.max_sessions = 50;
-        first.results.max_rows = 7;
-        cluster.start(&first);
-        let second = node(2);
-        cluster.start(&second);
-        let effective_config = cluster.effective_config(&second);
-        assert_eq!(effective_config.session.max_sessions, 50);
-        assert_eq!(effective_config.results.max_rows, 7);
-        assert_eq!(effective_config.node.id, NodeId(2), "the rest is its own");
-
-        let changes = [("session.max-sessions", Some("60")), ("maxRows", None)];
-        let mistakes = cluster.change(&second, &changes);
-        assert_eq!(mistakes.len(), 1, "{mistakes:?}");
-        let changes = [
-            ("session.max-sessions", Some("60")),
-            ("libra.results.maxRows", None),
-        ];
-        assert_eq!(cluster.change(&second, &changes), []);
-        // The first node's file still has 50, which no longer applies.
-        cluster.start(&first);
-        let effective_config = cluster.effective_config(&first);
-        assert_eq!(effective_config.session.max_sessions, 60);
-        assert_eq!(effective_config.results.max_rows, 1_000_000);
-        assert_eq!(cluster.0.settings().unwrap().max_sessions, 60);
-    }
-
-    #[test]
-    fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
-        let mut cluster = Cluster::default();
-        let mut alone = Config::default();
-        cluster.start(&alone);
-        alone.session.max_sessions = 50;
-        alone.scheduler.slots = 5;
-        alone.session.mode = Mode::Isolated;
-        alone.session.default = DefaultSession::PerUser;
-        cluster.start(&alone);
-        assert_eq!(
-            settings_of(&cluster.effective_config(&alone)),
-            settings_of(&alone)
-        );
-
-        assert_eq!(
-            cluster.change(&alone, &[("scheduler.slots", Some("6"))]),
-            []
-        );
-        alone.scheduler.slots = 7;
-        alone.session.max_sessions = 10;
-        cluster.start(&alone);
-        let effective_config = cluster.effective_config(&alone);
-        assert_eq!(
-            (
-                effective_config.scheduler.slots,
-                effective_config.session.max_sessions
-            ),
-            (6, 10)
-        );
-        assert_eq!(cluster.change(&alone, &[("scheduler.slots", None)]), []);
-        assert_eq!(cluster.effective_config(&alone).scheduler.slots, 7);
-    }
-
-    #[test]
-    fn a_node_starts_beside_each_older_build() {
-        for level in OLDEST_LEVEL..FEATURE_LEVEL {
-            let mut cluster = Cluster::default();
-            cluster.register(2, level);
-            cluster.start(&node(1));
-            assert_eq!(cluster.0.feature_level(), level);
-            cluster.register(2, FEATURE_LEVEL);
-            cluster.start(&node(1));
-            let settings = cluster.0.settings().unwrap();
-            assert_eq!(settings.client_sessions, 1_000);
-            assert_eq!(settings.key_retention_ms, 86_400_000);
-        }
-    }
-
-    #[test]
-    fn a_new_cluster_has_a_default_session_for_each_user_if_users_log_in() {
-        use DefaultSession::{PerUser, Shared};
-        let recorded = |cluster: &Cluster| cluster.0.default_session();
-        for open in [node(1), Config::default()] {
-            let mut with_login = open.clone();
-            with_login.security.authentication = Some(vec![Authentication::Token]);
-            let mut cluster = Cluster::default();
-            cluster.start(&open);
-            assert_eq!(recorded(&cluster), Shared);
-            cluster.start(&with_login);
-            assert_eq!(recorded(&cluster), Shared, "it is recorded, not derived");
-            assert_eq!(cluster.change(&with_login, &[(DEFAULT_SESSION, None)]), []);
-            assert_eq!(recorded(&cluster), PerUser);
-
-            let mut cluster = Cluster::default();
-            cluster.start(&with_login);
-            assert_eq!(recorded(&cluster), PerUser);
-            assert_eq!(cluster.change(&open, &[("scheduler.slots", Some("3"))]), []);
-            assert_eq!(recorded(&cluster), PerUser);
-            assert_eq!(
-                cluster.change(&open, &[(DEFAULT_SESSION, Some("shared"))]),
-                []
-            );
-            cluster.start(&with_login);
-            assert_eq!(recorded(&cluster), Shared);
-
-            with_login.session.default = Shared;
-            let mut cluster = Cluster::default();
-            cluster.start(&with_login);
-            assert_eq!(recorded(&cluster), Shared, "the file says so");
-        }
-    }
-
-    #[test]
-    fn an_upgraded_cluster_shares_its_default_session_until_somebody_chooses() {
-        let per_user = [(DEFAULT_SESSION, Some("per-user"))];
-        for mut own in [node(1), Config::default()] {
-            own.security.authentication = Some(vec![Authentication::Token]);
-            let mut cluster = Cluster::default();
-            cluster.register(2, OLDEST_LEVEL);
-            cluster.start(&own);
-            let mistakes = cluster.change(&own, &per_user);
-            assert!(
-                mistakes[0]
-                    .allowed
-                    .contains("until all nodes run this version")
-            );
-            cluster.register(2, FEATURE_LEVEL);
-            for _ in 0..2 {
-                cluster.start(&own);
-                assert_eq!(cluster.0.default_session(), DefaultSession::Unspecified);
-            }
-            assert_eq!(
-                cluster.effective_config(&own).session.default,
-                DefaultSession::Shared
-            );
-            assert_eq!(cluster.change(&own, &per_user), []);
-            assert_eq!(cluster.0.default_session(), DefaultSession::PerUser);
-        }
-    }
-
-    #[test]
-    fn everything_that_is_wrong_is_said_at_once_and_nothing_is_changed() {
-        let mut cluster = Cluster::default();
-        let own = node(1);
-        cluster.start(&own);
-        let before = cluster.0.state_hash();
-        let mistakes = cluster.change(
-            &own,
-            &[
-                ("session.max-sessions", Some("0")),
-                ("scheduler.slots", Some("20")),
-                ("scheduler.slot", Some("20")),
-                ("node.http", Some("127.0.0.1:1")),
-                ("session.mode", Some("ISOLATED")),
-                ("libra.scheduler.slots", Some("30")),
-                ("spark.scheduler.mode", Some("FARE")),
-            ],
-        );
-        let said: Vec<_> = mistakes
-            .iter()
-            .map(|it| (it.name.as_str(), it.allowed.as_str()))
-            .collect();
-        for (name, part) in [
-            ("session.max-sessions", "a whole number from 1"),
-            ("scheduler.slot", "did you mean scheduler.slots?"),
-            ("node.http", "in application.yml of each node"),
-            ("session.mode", "the mode that the cluster was created with"),
-            ("libra.scheduler.slots", "each setting once"),
-            ("spark.scheduler.mode", "FAIR or FIFO"),
-        ] {
-            let is_said = |(it, allowed): &(&str, &str)| *it == name && allowed.contains(part);
-            assert!(said.iter().any(is_said), "{name}: {said:?}");
-        }
-        assert_eq!(said.len(), 6, "{said:?}");
-        let larger = (own.limits.body_bytes + 1).to_string();
-        let mistakes = cluster.change(&own, &[("limits.code-bytes", Some(&larger))]);
-        assert_eq!(mistakes[0].name, "limits.code-bytes");
-        assert!(mistakes[0].allowed.contains("to 8MiB"), "{mistakes:?}");
-        assert_eq!(cluster.0.state_hash(), before);
-    }
 }

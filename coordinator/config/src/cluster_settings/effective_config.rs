@@ -3,12 +3,17 @@
 use std::fmt;
 use std::sync::Arc;
 
-use libra_raft::Handle;
-use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 
 use super::decide::RegistrySettings;
 use crate::Config;
+
+/// This node's copy of the settings in the registry.
+pub trait SettingsSource: Send + Sync + 'static {
+    /// The version of the settings, or 0 if there are none. Called for each request, so it must be cheap.
+    fn version(&self) -> u64;
+    fn read(&self) -> RegistrySettings;
+}
 
 /// The configuration that this node uses. Cheap to clone.
 ///
@@ -17,7 +22,7 @@ use crate::Config;
 pub struct EffectiveConfig(Arc<Inner>);
 
 struct Inner {
-    raft: Handle,
+    source: Box<dyn SettingsSource>,
     own: Arc<Config>,
     /// The configuration that was returned last, and the version of the cluster's settings in it.
     newest: Mutex<(u64, Arc<Config>)>,
@@ -31,9 +36,14 @@ impl fmt::Debug for EffectiveConfig {
 
 impl EffectiveConfig {
     /// `own` is the node's own configuration.
-    pub fn new(raft: Handle, own: Arc<Config>) -> Self {
+    pub fn new(source: impl SettingsSource, own: Arc<Config>) -> Self {
         let newest = Mutex::new((0, Arc::clone(&own)));
-        Self(Arc::new(Inner { raft, own, newest }))
+        let source = Box::new(source);
+        Self(Arc::new(Inner {
+            source,
+            own,
+            newest,
+        }))
     }
 
     /// The node's own configuration, without the cluster's settings.
@@ -43,11 +53,10 @@ impl EffectiveConfig {
 
     /// Returns the current configuration, with the cluster's settings.
     pub fn config(&self) -> Arc<Config> {
-        let version = |registry: &Registry| registry.settings().map_or(0, |it| it.version);
-        let present = self.0.raft.view(version);
+        let present = self.0.source.version();
         let mut newest = self.0.newest.lock();
         if newest.0 != present {
-            let registry = self.0.raft.view(RegistrySettings::of);
+            let registry = self.0.source.read();
             let version = registry.settings.map_or(0, |settings| settings.version);
             *newest = (version, Arc::new(registry.effective_config(&self.0.own)));
         }

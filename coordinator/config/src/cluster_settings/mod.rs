@@ -10,7 +10,6 @@ mod decide;
 mod effective_config;
 mod table;
 
-pub use decide::{Mistake, RegistrySettings, next_change_command, next_startup_command};
-pub use effective_config::EffectiveConfig;
-pub use table::SettingView;
-pub use table::{differing, is_fixed, views};
+pub use decide::{InvalidSetting, RegistrySettings, next_change_command, next_startup_command};
+pub use effective_config::{EffectiveConfig, SettingsSource};
+pub use table::{SettingView, differing, is_fixed, settings_of, views};

@@ -29,7 +29,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
     Setting {
         name: DEFAULT_SESSION,
-        since: libra_raft::registry::DEFAULT_SESSION_LEVEL,
+        since: libra_proto::types::DEFAULT_SESSION_LEVEL,
         read: default_session,
     },
     setting("session.max-sessions", |c| {
@@ -95,7 +95,7 @@ pub(super) const SETTINGS: &[Setting] = &[
 ];
 
 const fn setting(name: &'static str, read: fn(&Config) -> String) -> Setting {
-    let since = libra_raft::registry::OLDEST_LEVEL;
+    let since = libra_proto::types::OLDEST_LEVEL;
     Setting { name, since, read }
 }
 
@@ -134,7 +134,7 @@ pub fn differing(effective: &Config, own: &Config) -> Vec<SettingView> {
 }
 
 /// Returns the part of the settings that the registry itself uses.
-pub(super) fn settings_of(config: &Config) -> Settings {
+pub fn settings_of(config: &Config) -> Settings {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     Settings {
         version: 0,

@@ -18,8 +18,8 @@ pub use call::HOPS;
 pub use health::{report_not_ready, serve_health};
 use libra_front::Front;
 use libra_proto::admin::admin_server::AdminServer;
-use libra_results::peer::Peers;
 use libra_service::Service;
+use libra_storage::peer::Peers;
 
 /// Maximum size of a request. A message of `restore` has up to 1 MiB of the backup file.
 const MAX_REQUEST_BYTES: usize = 4 << 20;

@@ -57,12 +57,12 @@ fn node_opt(id: u64) -> Option<NodeId> {
 }
 
 /// Returns the maximum number of entries in the response: the request's `limit`, or `default` if the limit is 0. A
-/// limit above `most` is invalid.
-fn limit_of(requested: u32, default: usize, most: usize) -> Result<usize, Failure> {
+/// limit above `max` is invalid.
+fn limit_of(requested: u32, default: usize, max: usize) -> Result<usize, Failure> {
     match requested as usize {
         0 => Ok(default),
-        size if size <= most => Ok(size),
-        size => Err(invalid("limit", size, format!("at most {most}"))),
+        size if size <= max => Ok(size),
+        size => Err(invalid("limit", size, format!("at most {max}"))),
     }
 }
 
@@ -355,7 +355,7 @@ impl AdminService {
             Ok(SchedulingMode::Fair) => "FAIR".to_owned(),
             Ok(SchedulingMode::Unspecified) | Err(_) => number.to_string(),
         };
-        let no_limit = |most: u64| (most != 0).then_some(most);
+        let no_limit = |max: u64| (max != 0).then_some(max);
         let names = |list: Option<Names>| list.map(|list| list.names);
         let change = PoolChange {
             weight: request.weight.map(u64::from),
@@ -437,7 +437,7 @@ impl AdminService {
         let changing = service.change_endpoint(caller, &request.name, slots, draining);
         let (endpoint, changed) = changing.await?;
         let stays = if endpoint.draining {
-            service.staying_sessions(&endpoint.name)
+            service.blocked_sessions(&endpoint.name)
         } else {
             Vec::new()
         };

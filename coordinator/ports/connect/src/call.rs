@@ -20,11 +20,11 @@ use libra_proto::spark::{
     InterruptResponse, ReattachExecuteRequest, ReleaseSessionResponse,
 };
 use libra_proto::types::JobId;
-use libra_results::live::LiveStatuses;
 use libra_service::{
     Caller, Credentials, ErrorCode, InterruptTarget, Limit, NewClientSession, PoolName, Service,
     ServiceError, client_session_id,
 };
+use libra_storage::live::LiveStatuses;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 use tonic::Status;

@@ -51,8 +51,8 @@ impl Connect {
         mut call: Call,
         message: Bytes,
     ) -> Result<http::Response<Body>, Failure> {
-        let most = self.service.config().limits.code_bytes;
-        let execution = Execution::read(&message, most);
+        let max = self.service.config().limits.code_bytes;
+        let execution = Execution::read(&message, max);
         let operation_id = call.ids.operation_id.clone().unwrap_or_default();
         let plan = call.with_spark_user(&message, Some(&operation_id))?;
         let kind = match execution.kind {

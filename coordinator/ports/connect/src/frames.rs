@@ -139,9 +139,9 @@ fn unzipped(message: &[u8], memory: Held) -> Result<Bytes, Failure> {
     }
 }
 
-fn too_long(found: &str, most: usize) -> Status {
+fn too_long(found: &str, max: usize) -> Status {
     Status::out_of_range(format!(
-        "a message of the request may have {most} bytes, this one has {found}"
+        "a message of the request may have {max} bytes, this one has {found}"
     ))
 }
 

@@ -41,7 +41,7 @@ use libra_actors::spark::ClientOptions;
 use libra_config::Port;
 use libra_front::tls::Connections;
 use libra_front::{Front, PortServer, serve_grpc};
-use libra_results::live::LiveStatuses;
+use libra_storage::live::LiveStatuses;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::server::NamedService;

@@ -265,8 +265,8 @@ fn options_and_tags_are_read() {
 
 #[test]
 fn a_long_text_is_cut_between_characters() {
-    for (most, expected) in [(9, "SELECT é"), (8, "SELEC…"), (3, "…"), (0, "…")] {
-        assert_eq!(shortened("SELECT é", most), expected);
+    for (max, expected) in [(9, "SELECT é"), (8, "SELEC…"), (3, "…"), (0, "…")] {
+        assert_eq!(shortened("SELECT é", max), expected);
     }
     assert_eq!(shortened("éé…", 6), "é…");
 }

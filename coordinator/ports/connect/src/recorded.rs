@@ -44,8 +44,8 @@ impl Connect {
                 return Ok(response);
             }
         }
-        let most = self.service.config().limits.code_bytes;
-        let analysis = Execution::read_analysis(&message, most);
+        let max = self.service.config().limits.code_bytes;
+        let analysis = Execution::read_analysis(&message, max);
         let plan = call.with_spark_user(&message, None)?;
         let operation = self.operation(&call, analysis, Uuid::new_v4().to_string())?;
         let (record, stream) = self.begin_operation(&call, operation, plan).await?;

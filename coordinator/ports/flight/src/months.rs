@@ -12,8 +12,8 @@ use arrow_ipc::convert::try_schema_from_ipc_buffer;
 use arrow_schema::{ArrowError, DataType, FieldRef, Fields, IntervalUnit, Schema, SchemaRef};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future};
-use libra_results::Column;
 use libra_service::ServiceError;
+use libra_storage::Column;
 use tonic::Status;
 
 use super::messages::{Messages, schema_message};

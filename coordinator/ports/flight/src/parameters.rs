@@ -12,7 +12,7 @@ use arrow_flight::error::FlightError;
 use arrow_schema::{ArrowError, DataType, Field, IntervalUnit, TimeUnit};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, future, stream};
 use libra_proto::spark;
-use libra_results::render::{Cells, plain_text};
+use libra_storage::render::{Cells, plain_text};
 use serde_json::{Map, Value, json};
 use tonic::Status;
 use uuid::Uuid;

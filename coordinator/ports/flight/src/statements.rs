@@ -14,11 +14,11 @@ use libra_api::SubmitRequest;
 use libra_front::Failure;
 use libra_proto::registry::StatementSource;
 use libra_proto::types::{ErrorClass, JobId};
-use libra_results::RenderOptions;
 use libra_service::{
     Caller, Client, ErrorCode, OpenResult, Service, ServiceError, StatementSnapshot, Submission,
     already_read, unreadable,
 };
+use libra_storage::RenderOptions;
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::Status;

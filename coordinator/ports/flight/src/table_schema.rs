@@ -6,7 +6,7 @@ use std::str::Lines;
 use arrow_schema::{Field, Schema};
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{self, Kind, StructField};
-use libra_results::{arrow_schema, render};
+use libra_storage::{arrow_schema, render};
 
 /// Metadata key of a column's type name, as drivers expect it.
 const TYPE_NAME: &str = "ARROW:FLIGHT:SQL:TYPE_NAME";

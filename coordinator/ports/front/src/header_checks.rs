@@ -26,9 +26,9 @@ impl HeaderChecks {
             .map(|(n, v)| n.as_str().len() + v.len() + 4)
             .sum();
         if bytes > self.max_bytes {
-            let most = self.max_bytes;
+            let max = self.max_bytes;
             return Err(Status::invalid_argument(format!(
-                "the headers have {bytes} bytes, at most {most} are allowed (libra.limits.header-bytes)"
+                "the headers have {bytes} bytes, at most {max} are allowed (libra.limits.header-bytes)"
             )));
         }
         // A browser adds the user's certificate to requests of any web page, but never a token.

@@ -1,9 +1,9 @@
 //! Reads the rows of a result in Livy's form.
 
 use libra_proto::spark::DataType;
-use libra_results::RenderOptions;
-use libra_results::render;
 use libra_service::{Caller, Service, ServiceError, StatementSnapshot, unreadable};
+use libra_storage::RenderOptions;
+use libra_storage::render;
 use prost::Message as _;
 use serde::Serialize;
 use serde_json::Value;

@@ -4,7 +4,7 @@
 
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{Kind, StructField};
-use libra_results::render;
+use libra_storage::render;
 use serde_json::{Value, json};
 
 /// The schema of a result with these columns.

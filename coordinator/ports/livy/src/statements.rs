@@ -102,7 +102,7 @@ pub(crate) async fn show(
 
 /// The order of a list: `desc`, or else the oldest first.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct ListOrder {
     order: Option<String>,
 }
 
@@ -118,7 +118,7 @@ pub(crate) async fn list(
     call: Call,
     Path(named): Path<IdOrName>,
     Query(window): Query<Window>,
-    Query(Order { order }): Query<Order>,
+    Query(ListOrder { order }): Query<ListOrder>,
 ) -> Result<Json<List>, Refusal> {
     let service = front.service();
     let session = sessions::find(service, &call, &named).await?;

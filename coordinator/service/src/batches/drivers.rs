@@ -21,7 +21,7 @@ use libra_raft::registry::{LIVY_LEVEL, Registry};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
-use crate::rejection::refused;
+use crate::error::rejection::refused;
 use crate::{Caller, Service, ServiceError, batch_submit};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
@@ -182,7 +182,7 @@ impl Service {
     }
 
     /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
-    /// already tried for a while to send the log to all nodes that should store it. Upkeep makes missing copies later.
+    /// already tried for a while to send the log to all nodes that should store it. The leader makes missing copies later.
     ///
     /// After a cancel or a timeout, the batch ends with the part of the log that is stored.
     async fn end_reported(
@@ -366,9 +366,9 @@ fn error_of(report: &BatchDriverReport) -> Option<StatementError> {
     Some(class.error(message))
 }
 
-/// Returns at most the last `most` bytes of a text, without splitting a character.
-fn last_bytes(text: &str, most: usize) -> &str {
-    let mut from = text.len().saturating_sub(most);
+/// Returns at most the last `max` bytes of a text, without splitting a character.
+fn last_bytes(text: &str, max: usize) -> &str {
+    let mut from = text.len().saturating_sub(max);
     while !text.is_char_boundary(from) {
         from += 1;
     }

@@ -8,10 +8,10 @@ use futures::{StreamExt as _, stream};
 use libra_api::StoredFile;
 use libra_proto::registry::{self, PutFile, command};
 use libra_proto::types::{BatchId, FileName};
-use libra_results::files::{BatchFileError, BatchFileKey, Upload};
+use libra_storage::files::{BatchFileError, BatchFileKey, Upload};
 
 use super::logs::{LogStream, unreadable};
-use crate::rejection::refused;
+use crate::error::rejection::refused;
 use crate::{Caller, ErrorCode, Held, Limit, Service, ServiceError};
 
 /// Number of bytes that arrive between two checks of the limit. Other uploads can use up the free space meanwhile.

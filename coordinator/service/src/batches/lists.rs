@@ -7,7 +7,7 @@ use std::time::Duration;
 use libra_api::{Batch, BatchList, BatchState};
 use libra_proto::registry::{self, BatchRecord};
 use libra_proto::types::BatchId;
-use libra_results::history::BatchSearch;
+use libra_storage::history::BatchSearch;
 
 use crate::{Caller, Service, ServiceError, StatementFilter};
 

@@ -11,7 +11,7 @@ use futures::{Stream, StreamExt as _, stream};
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BatchLog, BatchRecord};
 use libra_proto::types::BatchId;
-use libra_results::files::{BatchFileError, BatchFileKey};
+use libra_storage::files::{BatchFileError, BatchFileKey};
 use tokio::time::{Instant, sleep};
 
 use crate::caller::forbidden;
@@ -82,7 +82,7 @@ impl Service {
         })
     }
 
-    /// Reads at most the last `most` bytes of a batch's output. Also returns the offset of the first byte that was
+    /// Reads at most the last `max` bytes of a batch's output. Also returns the offset of the first byte that was
     /// read.
     ///
     /// # Errors
@@ -91,7 +91,7 @@ impl Service {
         &self,
         caller: &Caller,
         id: BatchId,
-        most: u64,
+        max: u64,
     ) -> Result<(u64, Vec<u8>), ServiceError> {
         let found = self.batch_record(caller, id).await?;
         let log = found.log.clone().unwrap_or_default();
@@ -105,7 +105,7 @@ impl Service {
                 Ok(None) | Err(_) => self.stored_log(&found).await.0,
             }
         };
-        let from = length.saturating_sub(most);
+        let from = length.saturating_sub(max);
         let mut parts = self.batch_log(caller, id, from, false).await?;
         let mut end = Vec::new();
         while let Some(part) = parts.next().await {

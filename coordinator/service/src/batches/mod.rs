@@ -4,8 +4,9 @@
 //! - `drivers`: answers the drivers, which run the programs. `lost`: ends batches whose drivers are gone.
 //! - `logs`: the output of the programs. `files`: what users upload.
 //!
-//! The keeper of batches launches the drivers. The keeper runs on the leader, and its code is in another crate.
+//! The controller of batches launches the drivers. The controller runs on the leader, and its code is in another crate.
 
+pub(crate) mod command;
 mod drivers;
 mod files;
 mod lists;
@@ -21,7 +22,7 @@ use libra_proto::types::BatchId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Caller, Service, ServiceError};
+use crate::{Caller, Service, ServiceError};
 
 pub use files::{FileStream, NewFile};
 pub use lists::BatchFilter;

@@ -11,10 +11,10 @@ use libra_proto::types::{BatchId, UploadReference};
 use libra_raft::registry::LIVY_LEVEL;
 use prost::Message as _;
 
-use crate::conf::check_batch_conf;
-use crate::rejection::refused;
-use crate::submit::{MAX_TIMEOUT_SECONDS, milliseconds};
-use crate::tags::check_tags;
+use crate::error::rejection::refused;
+use crate::sessions::conf::check_batch_conf;
+use crate::statements::submit::{MAX_TIMEOUT_SECONDS, milliseconds};
+use crate::statements::tags::check_tags;
 use crate::{Caller, ErrorCode, Service, ServiceError};
 
 /// Maximum size of the program's description: its paths, arguments and settings.

@@ -1,5 +1,5 @@
 //! Checks the cluster's limits, and the share of each limit that one user can hold (`libra.limits.user-share`). A
-//! node's limits are in `coordinator/service/src/shares.rs`.
+//! node's limits are in `coordinator/service/src/auth/shares.rs`.
 
 use libra_proto::registry::{Rejection, RejectionCode, Submit};
 use libra_proto::types::{UserName, admin_reserve, user_share};

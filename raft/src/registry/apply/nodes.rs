@@ -91,7 +91,7 @@ impl Step<'_> {
         Ok(done(changed))
     }
 
-    /// Removes the record of a node. Results may still name this node as one that has a copy. `upkeep/repair` makes
+    /// Removes the record of a node. Results may still name this node as one that has a copy. `background/repair` makes
     /// new copies on other nodes.
     pub(super) fn remove_node(&mut self, command: &RemoveNode) -> Outcome {
         let node_id = command.node_id;

@@ -25,7 +25,7 @@ fn the_referee_starts_no_more_than_the_slots() {
     assert_eq!(
         bench.jobs(start(&[3, 1, 99, 3, 2, 4])),
         [3, 1],
-        "in the order of the grants"
+        "in the order of the assignments"
     );
     assert_eq!(bench.statement(3).started_at_ms, 1_234);
     assert_eq!(bench.statement(3).spark_session_id, "spark-a");

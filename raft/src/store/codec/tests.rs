@@ -3,7 +3,7 @@ use openraft::entry::RaftEntry;
 use proptest::prelude::*;
 
 use super::*;
-use crate::store::backing::{Backing, MemoryBacking};
+use crate::store::backend::{MemoryBackend, StorageBackend};
 use crate::type_config::Peer;
 
 fn command_entry(index: u64, code_bytes: usize) -> Entry {
@@ -32,12 +32,12 @@ fn peer(id: u64) -> Peer {
 
 /// The chunks of a log entry on disk: their keys and values.
 fn chunks_of(entry: &Entry) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let backing = MemoryBacking::default();
+    let backend = MemoryBackend::default();
     let mut batch = Batch::default();
     put_entry(&mut batch, entry);
-    backing.write(batch).unwrap();
+    backend.write(batch).unwrap();
     let mut found = Vec::new();
-    backing
+    backend
         .scan(&[0], &[255], &mut |key, value| {
             found.push((key.to_vec(), value.to_vec()));
             std::ops::ControlFlow::Continue(())

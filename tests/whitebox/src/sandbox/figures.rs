@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use libra_actors::fair::model::Order;
+use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::fair::queue::Queue;
 use libra_actors::ports::RegistryPort;
 use libra_actors::scheduler::StandaloneScheduler;
@@ -153,7 +153,7 @@ fn queue_bytes() -> Result<u64> {
         });
     }
     let after = resident_bytes()?;
-    black_box(queue.head(Order::Fair, 1));
+    black_box(queue.head(SchedulingOrder::Fair, 1));
     Ok(after.saturating_sub(before) / LONG)
 }
 

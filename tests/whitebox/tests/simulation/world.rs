@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use libra_proto::types::NodeId;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
-use libra_raft::store::backing::MemoryBacking;
+use libra_raft::store::backend::MemoryBackend;
 use libra_service::Service;
 use libra_tests::stub::engine::Execution;
 use libra_tests::stub::server::StubSpark;
@@ -61,7 +61,7 @@ struct Shared {
     dir: TempDir,
     host_commands: Mutex<Vec<HostCommand>>,
     work_channels: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Work>>>,
-    logs: Mutex<BTreeMap<u64, Arc<MemoryBacking>>>,
+    logs: Mutex<BTreeMap<u64, Arc<MemoryBackend>>>,
     sparks: Mutex<Vec<Arc<StubSpark>>>,
     story: Mutex<Vec<String>>,
     /// Last known leader, so that the story has each change only once.
@@ -129,7 +129,7 @@ fn run(sim: &mut Sim<'_>, world: &World) -> Result<(), Box<dyn std::error::Error
 
 impl World {
     fn new(seed: u64, dir: TempDir) -> Self {
-        let log = || Arc::new(MemoryBacking::default());
+        let log = || Arc::new(MemoryBackend::default());
         Self(Arc::new(Shared {
             seed,
             dice: AtomicU64::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15)),
@@ -170,7 +170,7 @@ impl World {
     }
 
     /// Storage of the node's log.
-    pub(crate) fn log(&self, id: u64) -> Result<Arc<MemoryBacking>> {
+    pub(crate) fn log(&self, id: u64) -> Result<Arc<MemoryBackend>> {
         let logs = locked(&self.0.logs);
         logs.get(&id).cloned().context("a node without a log")
     }

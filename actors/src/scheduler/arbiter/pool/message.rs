@@ -5,7 +5,7 @@ use std::sync::Arc;
 use libra_proto::types::{JobId, SessionId};
 use ractor::ActorRef;
 
-use crate::fair::model::Order;
+use crate::fair::model::SchedulingOrder;
 use crate::pump::Handled;
 use crate::scheduler::arbiter;
 
@@ -32,7 +32,7 @@ pub(crate) struct CandidateRequest {
     /// Number of the scheduling round. The response contains the same number.
     pub(crate) round: u64,
     /// The scheduling order within the pool.
-    pub(crate) order: Order,
+    pub(crate) order: SchedulingOrder,
     /// Maximum number of candidates. According to the registry, at least this many statements of the pool may start.
     /// If the pool's queue has fewer, the queue is out of date.
     pub(crate) max: u32,

@@ -4,7 +4,7 @@
 //! Messages contain only ids of statements. The actor reads the statements themselves from the registry. After a
 //! crash, it reads all of them again.
 //!
-//! **Invariant:** a pool actor proposes no commands. Only the arbiter grants slots.
+//! **Invariant:** a pool actor proposes no commands. Only the arbiter assigns slots.
 
 mod handler;
 mod message;

@@ -16,7 +16,7 @@ use serde_json::Value;
 use templates::Templates;
 use tokio::sync::Mutex;
 
-use super::{DriverState, ListedDriver, Order, REQUEST_TIMEOUT, SubmitError, Target};
+use super::{DriverState, LaunchSpec, ListedDriver, REQUEST_TIMEOUT, SubmitError, Target};
 
 const SCHEME: &str = "k8s://";
 /// Kubernetes puts the credentials of a pod here.
@@ -49,7 +49,7 @@ impl Kubernetes {
         } else {
             format!("https://{server}")
         };
-        let mut client = libra_cli::http_client(&server).timeout(REQUEST_TIMEOUT);
+        let mut client = libra_api::http_client(&server).timeout(REQUEST_TIMEOUT);
         let ca = match launch.conf.get(CA_FILE) {
             Some(file) => Some(
                 fs::read(file)
@@ -110,11 +110,11 @@ impl Kubernetes {
 
 #[async_trait]
 impl Target for Kubernetes {
-    async fn submit(&self, order: &Order) -> Result<String, SubmitError> {
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError> {
         let templates = Templates::read(&self.launch.conf).map_err(SubmitError::Refused)?;
-        let driver = pod::of_driver(order, &templates).map_err(SubmitError::Refused)?;
-        let both = pod::with_executor(&driver, order).map_err(SubmitError::Refused)?;
-        let name = pod::name(order);
+        let driver = pod::of_driver(spec, &templates).map_err(SubmitError::Refused)?;
+        let both = pod::with_executor(&driver, spec).map_err(SubmitError::Refused)?;
+        let name = pod::name(spec);
         let _quota = self.quota.lock().await;
         // Drivers that fill the quota would wait for their executors forever. A dry run creates nothing.
         // Other errors may be about the executor only. If not, the next request gets them too.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::templates::Templates;
-use crate::target::{CLASS, JAVA_OPTIONS, ListedDriver, Order, mebibytes};
+use crate::target::{CLASS, JAVA_OPTIONS, LaunchSpec, ListedDriver, mebibytes};
 
 type Conf = BTreeMap<String, String>;
 
@@ -31,19 +31,19 @@ const DEFAULT_OVERHEAD_FACTOR: f64 = 0.1;
 
 /// The pod's name. It includes the launch's tag, because another Libra cluster in the same namespace can have a batch
 /// with the same number.
-pub(super) fn name(order: &Order) -> String {
-    format!("libra-{}-{}-{}", order.batch, order.attempt, order.tag)
+pub(super) fn name(spec: &LaunchSpec) -> String {
+    format!("libra-{}-{}-{}", spec.batch, spec.attempt, spec.tag)
 }
 
 /// The pod of a driver. The error is a message for users.
-pub(super) fn of_driver(order: &Order, templates: &Templates) -> Result<Value, String> {
-    let mut pod = Pod::from_template(&templates.driver, &order.conf);
-    pod.set_metadata(order);
-    pod.set_placement(&order.conf);
-    pod.set_program(order)?;
-    pod.set_resources(order)?;
-    pod.add_environment(order);
-    pod.add_volumes(&order.conf)?;
+pub(super) fn of_driver(spec: &LaunchSpec, templates: &Templates) -> Result<Value, String> {
+    let mut pod = Pod::from_template(&templates.driver, &spec.conf);
+    pod.set_metadata(spec);
+    pod.set_placement(&spec.conf);
+    pod.set_program(spec)?;
+    pod.set_resources(spec)?;
+    pod.add_environment(spec);
+    pod.add_volumes(&spec.conf)?;
     if let Some((path, text)) = &templates.executor {
         pod.add_executor_template(path, text);
     }
@@ -51,12 +51,12 @@ pub(super) fn of_driver(order: &Order, templates: &Templates) -> Result<Value, S
 }
 
 /// The driver's pod with one more container, which is as large as an executor.
-pub(super) fn with_executor(driver: &Value, order: &Order) -> Result<Value, String> {
+pub(super) fn with_executor(driver: &Value, spec: &LaunchSpec) -> Result<Value, String> {
     let mut pod = driver.clone();
     let executor = json!({
         "name": "spark-kubernetes-executor",
         "image": driver["spec"]["containers"][0]["image"],
-        "resources": resources(order, "executor", extra_of_executor(&order.conf)?)?,
+        "resources": resources(spec, "executor", extra_of_executor(&spec.conf)?)?,
     });
     push(&mut pod["spec"]["containers"], executor);
     Ok(pod)
@@ -103,22 +103,22 @@ impl Pod {
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec })
     }
 
-    fn set_metadata(&mut self, order: &Order) {
-        self.metadata["name"] = name(order).into();
+    fn set_metadata(&mut self, spec: &LaunchSpec) {
+        self.metadata["name"] = name(spec).into();
         // The request's URL names the namespace.
         self.metadata["namespace"] = Value::Null;
-        let application = order.conf.get("spark.app.id").map_or("", String::as_str);
+        let application = spec.conf.get("spark.app.id").map_or("", String::as_str);
         for (field, prefix) in [
             ("labels", "spark.kubernetes.driver.label."),
             ("annotations", "spark.kubernetes.driver.annotation."),
         ] {
-            for (name, value) in below(&order.conf, prefix) {
+            for (name, value) in below(&spec.conf, prefix) {
                 self.metadata[field][name] = value.replace("{{APP_ID}}", application).into();
             }
         }
         let labels = &mut self.metadata["labels"];
         labels["app.kubernetes.io/managed-by"] = "libra".into();
-        labels[BATCH_LABEL] = order.batch.as_str().into();
+        labels[BATCH_LABEL] = spec.batch.as_str().into();
         labels[APPLICATION_LABEL] = application.into();
         // The network policies of Libra and of its metastore use this label to let drivers in.
         labels["spark-role"] = "driver".into();
@@ -139,8 +139,8 @@ impl Pod {
         self.spec["restartPolicy"] = "Never".into();
     }
 
-    fn set_program(&mut self, order: &Order) -> Result<(), String> {
-        let (conf, container) = (&order.conf, &mut self.container);
+    fn set_program(&mut self, spec: &LaunchSpec) -> Result<(), String> {
+        let (conf, container) = (&spec.conf, &mut self.container);
         set(&mut container["image"], for_driver(conf, "container.image"));
         if container["image"].is_null() {
             return Err("spark.launch.config has no spark.kubernetes.container.image".to_owned());
@@ -158,9 +158,9 @@ impl Pod {
             container["name"] = CONTAINER.into();
         }
         self.metadata["annotations"][MAIN_CONTAINER] = container["name"].clone();
-        let jar = order.jar.strip_prefix("local://").unwrap_or(&order.jar);
+        let jar = spec.jar.strip_prefix("local://").unwrap_or(&spec.jar);
         let class_path = format!("{jar}:{SPARK_HOME}/jars/*");
-        let arguments = order.arguments();
+        let arguments = spec.arguments();
         let mut command = vec!["java"];
         command.extend(JAVA_OPTIONS);
         command.extend(["-cp", &class_path, CLASS, &arguments[0], &arguments[1]]);
@@ -172,8 +172,8 @@ impl Pod {
     }
 
     /// Sets memory and cores. The template's other resources, such as GPUs, stay.
-    fn set_resources(&mut self, order: &Order) -> Result<(), String> {
-        let resources = resources(order, "driver", WATCHER_MEMORY)?;
+    fn set_resources(&mut self, spec: &LaunchSpec) -> Result<(), String> {
+        let resources = resources(spec, "driver", WATCHER_MEMORY)?;
         for (kind, amounts) in resources {
             for (name, amount) in amounts {
                 self.container["resources"][kind][name] = amount.into();
@@ -182,13 +182,13 @@ impl Pod {
         Ok(())
     }
 
-    fn add_environment(&mut self, order: &Order) {
+    fn add_environment(&mut self, spec: &LaunchSpec) {
         let variables = &mut self.container["env"];
-        let own = below(&order.environment, "").chain([("SPARK_HOME", SPARK_HOME)]);
-        for (name, value) in below(&order.conf, "spark.kubernetes.driverEnv.").chain(own) {
+        let own = below(&spec.environment, "").chain([("SPARK_HOME", SPARK_HOME)]);
+        for (name, value) in below(&spec.conf, "spark.kubernetes.driverEnv.").chain(own) {
             push(variables, json!({ "name": name, "value": value }));
         }
-        for (name, value) in below(&order.conf, "spark.kubernetes.driver.secretKeyRef.") {
+        for (name, value) in below(&spec.conf, "spark.kubernetes.driver.secretKeyRef.") {
             let (secret, key) = value.split_once(':').unwrap_or((value, ""));
             let source = json!({ "secretKeyRef": { "name": secret, "key": key } });
             push(variables, json!({ "name": name, "valueFrom": source }));
@@ -262,11 +262,11 @@ impl Pod {
 type Resources = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
 
 /// The memory and the cores of a container. `role` is `driver` or `executor`. `extra` is more memory, in MiB.
-fn resources(order: &Order, role: &str, extra: u64) -> Result<Resources, String> {
-    let conf = &order.conf;
+fn resources(spec: &LaunchSpec, role: &str, extra: u64) -> Result<Resources, String> {
+    let conf = &spec.conf;
     let memory = (
         "memory",
-        format!("{}Mi", memory(order, role)?.saturating_add(extra)),
+        format!("{}Mi", memory(spec, role)?.saturating_add(extra)),
     );
     let cores = |kind: &str| conf.get(&format!("spark.kubernetes.{role}.{kind}.cores"));
     let requested = cores("request").or(conf.get(&format!("spark.{role}.cores")));
@@ -279,11 +279,11 @@ fn resources(order: &Order, role: &str, extra: u64) -> Result<Resources, String>
 }
 
 /// The heap of a driver or an executor, and the overhead that Spark adds to it, in MiB.
-fn memory(order: &Order, role: &str) -> Result<u64, String> {
-    let size = |name: &str| size(&order.conf, &format!("spark.{role}.{name}"));
+fn memory(spec: &LaunchSpec, role: &str) -> Result<u64, String> {
+    let size = |name: &str| size(&spec.conf, &format!("spark.{role}.{name}"));
     let heap = size("memory")?.unwrap_or(DEFAULT_HEAP);
     let least = size("minMemoryOverhead")?.unwrap_or(DEFAULT_MIN_OVERHEAD);
-    let part = (overhead_factor(order, role)? * heap as f64) as u64;
+    let part = (overhead_factor(spec, role)? * heap as f64) as u64;
     Ok(heap.saturating_add(size("memoryOverhead")?.unwrap_or(part.max(least))))
 }
 
@@ -306,10 +306,10 @@ fn size(conf: &Conf, key: &str) -> Result<Option<u64>, String> {
     conf.get(key).map(parse).transpose()
 }
 
-fn overhead_factor(order: &Order, role: &str) -> Result<f64, String> {
+fn overhead_factor(spec: &LaunchSpec, role: &str) -> Result<f64, String> {
     let own = format!("spark.{role}.memoryOverheadFactor");
     let keys = [own.as_str(), "spark.kubernetes.memoryOverheadFactor"];
-    match keys.iter().find_map(|key| order.conf.get_key_value(*key)) {
+    match keys.iter().find_map(|key| spec.conf.get_key_value(*key)) {
         Some((key, value)) => value
             .parse()
             .map_err(|_| format!("{key} is `{value}`; allowed: a number such as 0.4")),

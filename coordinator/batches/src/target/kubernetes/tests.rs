@@ -24,8 +24,8 @@ fn conf(lines: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-fn order(settings: &str) -> Order {
-    Order {
+fn spec(settings: &str) -> LaunchSpec {
+    LaunchSpec {
         batch: "batch-7".to_owned(),
         attempt: 2,
         tag: "0a1b2c3d".to_owned(),
@@ -37,7 +37,7 @@ fn order(settings: &str) -> Order {
 }
 
 fn driver(settings: &str) -> Result<Value, String> {
-    pod::of_driver(&order(settings), &Templates::default())
+    pod::of_driver(&spec(settings), &Templates::default())
 }
 
 /// Answers one request with each status, as if the pod ran or the quota were full. Returns the first line of each request.
@@ -75,15 +75,15 @@ async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
         listener,
         &[403, 404, 201, 201, 409, 409, 403, 200, 200],
     ));
-    let (target, order) = (Kubernetes::new(&launch).unwrap(), order(""));
+    let (target, spec) = (Kubernetes::new(&launch).unwrap(), spec(""));
     let waits_for = format!("room for the driver and an executor: {NO_ROOM}");
     assert_eq!(
-        target.submit(&order).await,
+        target.submit(&spec).await,
         Err(SubmitError::NotYet(waits_for))
     );
     let name = "libra-batch-7-2-0a1b2c3d";
     for _ in 0..3 {
-        assert_eq!(target.submit(&order).await.as_deref(), Ok(name));
+        assert_eq!(target.submit(&spec).await.as_deref(), Ok(name));
     }
     target.forget(name).await;
     let (check, create, get) = (
@@ -136,9 +136,9 @@ fn a_pod_has_the_memory_that_spark_would_give_it_and_some_for_the_watcher() {
             "{settings}"
         );
     }
-    let order =
-        order("spark.executor.memory=8g\nspark.executor.cores=4\nspark.executor.pyspark.memory=1g");
-    let both = pod::with_executor(&driver("").unwrap(), &order).unwrap();
+    let spec =
+        spec("spark.executor.memory=8g\nspark.executor.cores=4\nspark.executor.pyspark.memory=1g");
+    let both = pod::with_executor(&driver("").unwrap(), &spec).unwrap();
     let requests = &both["spec"]["containers"][1]["resources"]["requests"];
     assert_eq!(*requests, json!({ "memory": "10035Mi", "cpu": "4" }));
 }
@@ -158,7 +158,7 @@ spec:
         driver: templates::parse(template).unwrap(),
         executor: Some(("/etc/executor.yaml".to_owned(), "kind: Pod".to_owned())),
     };
-    let order = order(
+    let spec = spec(
         ".driver.podTemplateContainerName=spark
         spark.app.id=libra-1
         .driver.annotation.queue=of-{{APP_ID}}
@@ -170,7 +170,7 @@ spec:
         .driver.volumes.persistentVolumeClaim.tables.mount.path=/warehouse
         .driver.volumes.persistentVolumeClaim.tables.mount.readOnly=false",
     );
-    let pod = pod::of_driver(&order, &templates).unwrap();
+    let pod = pod::of_driver(&spec, &templates).unwrap();
     for (pointer, expected) in [
         ("/metadata/name", json!("libra-batch-7-2-0a1b2c3d")),
         ("/metadata/labels/team", json!("etl")),

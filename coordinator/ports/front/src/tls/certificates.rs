@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_config::clock::now_ms;
 use libra_config::{Config, Tls};
 use libra_proto::types::NodeId;
 use libra_service::Claims;
+use libra_service::clock::now_ms;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::pem::PemObject as _;

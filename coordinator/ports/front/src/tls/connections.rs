@@ -21,7 +21,7 @@ use tokio_util::either::Either;
 use tokio_util::sync::DropGuard;
 use tonic::transport::server::Connected;
 
-use super::newcomers::{Newcomers, Place};
+use super::unauthenticated::{ConnectionPermit, UnauthenticatedConnections};
 use super::{Peer, Tls};
 
 /// Delay after an error of `accept`, for example because of too many open files.
@@ -66,7 +66,7 @@ impl Connection {
 impl From<TcpListener> for Connections {
     /// Accepts connections without TLS.
     fn from(listener: TcpListener) -> Self {
-        Self::without_tls(listener, Newcomers::default())
+        Self::without_tls(listener, UnauthenticatedConnections::default())
     }
 }
 
@@ -77,23 +77,23 @@ impl Connections {
         listener: TcpListener,
         tls: Option<Tls>,
         is_for_nodes: bool,
-        newcomers: Newcomers,
+        unauthenticated: UnauthenticatedConnections,
     ) -> Self {
         let Some(tls) = tls else {
-            return Self::without_tls(listener, newcomers);
+            return Self::without_tls(listener, unauthenticated);
         };
         let handshakes = accepted(listener).map(move |(stream, address)| {
-            let place = newcomers.add();
+            let permit = unauthenticated.add();
             let secured = handshake(
                 tls.clone(),
                 is_for_nodes,
                 stream,
                 address,
-                Arc::clone(&place),
+                Arc::clone(&permit),
             );
             // Each handshake is a task of its own, because signatures need much CPU time.
             tokio::spawn(async move {
-                let mut until_closed = place.until_closed();
+                let mut until_closed = permit.until_closed();
                 tokio::select! {
                     secured = secured => {
                         let secured = secured?;
@@ -131,11 +131,11 @@ impl Connections {
         Self(sockets.map(connection).boxed())
     }
 
-    fn without_tls(listener: TcpListener, newcomers: Newcomers) -> Self {
+    fn without_tls(listener: TcpListener, unauthenticated: UnauthenticatedConnections) -> Self {
         let plain = move |(stream, address)| {
-            let place = newcomers.add();
-            let peer = Peer::new(address, None, None, &place);
-            Connection::new(Either::Left(stream), peer, place.until_closed())
+            let permit = unauthenticated.add();
+            let peer = Peer::new(address, None, None, &permit);
+            Connection::new(Either::Left(stream), peer, permit.until_closed())
         };
         Self(accepted(listener).map(plain).boxed())
     }
@@ -165,13 +165,13 @@ async fn handshake(
     is_for_nodes: bool,
     mut stream: TcpStream,
     address: SocketAddr,
-    place: Arc<Place>,
+    permit: Arc<ConnectionPermit>,
 ) -> io::Result<Option<(Stream, Peer)>> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     if first != [HANDSHAKE_RECORD] {
         if tls.is_optional {
-            let peer = Peer::new(address, None, None, &place);
+            let peer = Peer::new(address, None, None, &permit);
             return Ok(Some((Either::Left(stream), peer)));
         }
         stream.write_all(tls_needed_response().as_bytes()).await?;
@@ -188,7 +188,7 @@ async fn handshake(
     };
     let stream = TlsAcceptor::from(config.clone()).accept(stream).await?;
     let chain = stream.get_ref().1.peer_certificates();
-    let peer = Peer::new(address, Some(&tls), chain, &place);
+    let peer = Peer::new(address, Some(&tls), chain, &permit);
     Ok(Some((Either::Right(Box::new(stream)), peer)))
 }
 

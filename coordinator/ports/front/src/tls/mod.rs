@@ -1,7 +1,8 @@
 //! TLS for all ports, and the identity of the client at the other end of a connection.
 //!
 //! - `certificates`: the files of `libra.tls`, and the check of client certificates. [`Tls`]: reloads changed files.
-//! - [`Connections`]: incoming connections of a port. [`Newcomers`]: those whose user is not known yet.
+//! - [`Connections`]: incoming connections of a port.
+//! - [`UnauthenticatedConnections`]: those whose user is not known yet.
 //! - [`Tls::channel`]: channels to other nodes.
 //!
 //! **Invariant:** a user's certificate is valid only while the current CA files trust it. If these files change, the
@@ -10,8 +11,8 @@
 mod certificates;
 mod connections;
 mod dial;
-mod newcomers;
 mod peer;
+mod unauthenticated;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +27,8 @@ use tonic::transport::Endpoint;
 pub use certificates::CertificateError;
 use certificates::{Certificates, Files};
 pub use connections::{Connection, Connections};
-pub use newcomers::Newcomers;
 pub use peer::Peer;
+pub use unauthenticated::UnauthenticatedConnections;
 
 use libra_config::Config;
 

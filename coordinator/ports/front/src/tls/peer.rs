@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::Tls;
 use super::certificates::{Certificates, Holder};
-use super::newcomers::{Place, PlaceRef};
+use super::unauthenticated::{ConnectionPermit, PermitRef};
 
 /// The client of a connection: a user's program or another node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +28,7 @@ pub struct Peer {
     has_greeted: Arc<AtomicBool>,
     /// `None` without TLS or without a client certificate.
     certificate: Option<Arc<PeerCertificate>>,
-    place: PlaceRef,
+    permit: PermitRef,
 }
 
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Peer {
         address: SocketAddr,
         tls: Option<&Tls>,
         chain: Option<&[CertificateDer<'_>]>,
-        place: &Arc<Place>,
+        permit: &Arc<ConnectionPermit>,
     ) -> Self {
         let certificate = tls.zip(chain).map(|(tls, chain)| {
             let checked_with = tls.current();
@@ -64,13 +64,13 @@ impl Peer {
             closed: CancellationToken::new(),
             has_greeted: Arc::default(),
             certificate,
-            place: PlaceRef::new(place),
+            permit: PermitRef::new(permit),
         }
     }
 
     /// Must be called for each request, once its headers have arrived. A connection without a request is closed soon.
     pub fn note_request(&self) {
-        self.place.note_request();
+        self.permit.note_request();
     }
 
     /// Counts the connection for the sender of its first authenticated request. `hold` takes one connection from the
@@ -79,12 +79,12 @@ impl Peer {
         &self,
         hold: impl FnOnce() -> Result<Held, ServiceError>,
     ) -> Result<(), ServiceError> {
-        self.place.count(hold)
+        self.permit.count(hold)
     }
 
     /// Marks the connection as coming from another node. Such connections have no limit.
     pub fn note_node(&self) {
-        self.place.count_as_node();
+        self.permit.count_as_node();
     }
 
     /// Notes that the client has sent its greeting. A greeting is a request that clients send only after their start,

@@ -2,8 +2,8 @@
 
 use axum::response::Response;
 use libra_api::{Batch, BatchState};
-use libra_config::clock::now_ms;
 use libra_proto::types::BatchId;
+use libra_service::clock::now_ms;
 use libra_service::{BatchFilter, Role};
 use maud::{Markup, html};
 

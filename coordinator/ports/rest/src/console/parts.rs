@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use chrono::{DateTime, Utc};
 use libra_api::Timestamp;
 pub(super) use libra_api::readable_duration as duration;
-use libra_config::clock::now_ms;
 use libra_proto::admin::WaitReason;
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::secrets;
 use libra_service::StatementSnapshot;
+use libra_service::clock::now_ms;
 use maud::{Markup, html};
 
 /// Lists show at most this many characters of a statement or an error.

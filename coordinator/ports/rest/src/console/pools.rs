@@ -2,8 +2,8 @@
 
 use axum::extract::Form;
 use axum::response::Response;
-use libra_config::clock::now_ms;
 use libra_proto::registry::{Members, PoolRecord, SchedulingMode};
+use libra_service::clock::now_ms;
 use libra_service::{Allowed, FieldError, PoolChange, PoolName, PoolSnapshot};
 use maud::{Markup, html};
 
@@ -172,11 +172,11 @@ const STATES: [&str; 2] = ["active", "paused"];
 
 /// The form fields of a pool.
 fn fields(pool: &PoolRecord) -> Markup {
-    let limit = |most: u64| {
-        if most == 0 {
+    let limit = |max: u64| {
+        if max == 0 {
             String::new()
         } else {
-            most.to_string()
+            max.to_string()
         }
     };
     let values = [

@@ -13,8 +13,8 @@ use libra_proto::registry::{QueryContext, StatementError, StatementRecord, State
 use libra_proto::secrets;
 use libra_proto::sql::KEYWORDS;
 use libra_proto::types::{JobId, SessionId};
-use libra_results::{MAX_SHEET_ROWS, ReadError, RenderOptions, ResultReader};
 use libra_service::{ErrorCode, Role, ServiceError, StatementSnapshot, unreadable};
+use libra_storage::{MAX_SHEET_ROWS, ReadError, RenderOptions, ResultReader};
 use maud::{Markup, html};
 use serde_json::value::RawValue;
 use tokio_util::io::ReaderStream;

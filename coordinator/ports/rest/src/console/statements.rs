@@ -3,11 +3,11 @@
 use axum::response::Response;
 use http::Uri;
 use libra_api::Timestamp;
-use libra_config::clock::now_ms;
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
-use libra_results::history::{CONDITIONS, RunTime, STATES};
+use libra_service::clock::now_ms;
 use libra_service::{Role, ServiceError, StatementFilter};
+use libra_storage::history::{CONDITIONS, RunTime, STATES};
 use maud::{Markup, html};
 
 use super::page::Visit;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::types::NodeId;
-use libra_results::live::LiveStatus;
 use libra_service::StatementSnapshot;
+use libra_storage::live::LiveStatus;
 
 use super::parts::{duration, error_line, excerpt, statements, times};
 

@@ -7,7 +7,7 @@ use axum::response::Response;
 use chrono::{DateTime, Datelike as _, Months, NaiveDate, Utc};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
-use libra_results::history::NamedUsage;
+use libra_storage::history::NamedUsage;
 use maud::{Markup, html};
 
 use super::page::Visit;

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use http::Uri;
-use libra_results::history::CONDITIONS;
 use libra_service::{Allowed, FieldError, StatementFilter};
+use libra_storage::history::CONDITIONS;
 
 use crate::problem::Problem;
 
@@ -104,16 +104,16 @@ impl Query {
         })
     }
 
-    /// Reads a decimal number of seconds from 0 to `most`.
-    pub(crate) fn seconds(&mut self, name: &str, most: u32, default: Duration) -> Duration {
-        let allowed = format!("a decimal number of seconds from 0 to {most}");
+    /// Reads a decimal number of seconds from 0 to `max`.
+    pub(crate) fn seconds(&mut self, name: &str, max: u32, default: Duration) -> Duration {
+        let allowed = format!("a decimal number of seconds from 0 to {max}");
         self.read(name, allowed, |text| {
             // Accept exponents as in JSON: a client that computes the wait may send 5e-05.
             let number = |b: u8| b.is_ascii_digit() || b".eE+-".contains(&b);
             let plain = text.starts_with(|c: char| c.is_ascii_digit()) && text.bytes().all(number);
             let seconds: f64 = text.parse().ok().filter(|_| plain)?;
             let duration = Duration::try_from_secs_f64(seconds).ok()?;
-            (duration <= Duration::from_secs(u64::from(most))).then_some(duration)
+            (duration <= Duration::from_secs(u64::from(max))).then_some(duration)
         })
         .unwrap_or(default)
     }

@@ -1,6 +1,6 @@
 //! The formats of parameters, by their names. An id has the same format in all operations.
 
-use libra_results::history::{CONDITIONS, Condition, Values};
+use libra_storage::history::{CONDITIONS, Condition, Values};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, Schema, SchemaFormat, Type};
 use utoipa::openapi::{RefOr, Required};

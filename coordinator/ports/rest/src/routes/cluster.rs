@@ -4,8 +4,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use libra_api::{Cluster, Node, Timestamp};
-use libra_config::clock::now_ms;
 use libra_proto::admin::{self, ClusterStatusResponse, NodeRole, NodeState};
+use libra_service::clock::now_ms;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -3,8 +3,8 @@
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
-use libra_results::RenderOptions;
 use libra_service::{Caller, Service, ServiceError, StatementSnapshot, unreadable};
+use libra_storage::RenderOptions;
 
 use crate::Api;
 use crate::extract::Query;
@@ -118,8 +118,8 @@ pub(crate) fn no_rows() -> Result<Rows, ServiceError> {
     rows.map(Rows).map_err(ServiceError::internal)
 }
 
-pub(crate) fn columns(schema: &[libra_results::Column]) -> Vec<Column> {
-    let column = |column: &libra_results::Column| Column {
+pub(crate) fn columns(schema: &[libra_storage::Column]) -> Vec<Column> {
+    let column = |column: &libra_storage::Column| Column {
         name: column.name.clone(),
         kind: column.kind.clone(),
         nullable: column.nullable,

@@ -10,11 +10,11 @@ use futures::{Stream, stream};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use libra_api::{Statement, StatementList, SubmitRequest, Timestamp};
 use libra_proto::types::{JobId, SessionId, UserName};
-use libra_results::history::CONDITIONS;
 use libra_service::{
     Caller, Client, Service, ServiceError, StatementFilter, StatementPage, Submission, Submitted,
     body_hash,
 };
+use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

@@ -8,8 +8,8 @@ use axum::response::{IntoResponse, Response};
 use csv::{Terminator, WriterBuilder};
 use http::header;
 use libra_api::{UsageList, UsageSum};
-use libra_results::history::{NamedUsage, UsageBy};
 use libra_service::{ServiceError, StatementFilter};
+use libra_storage::history::{NamedUsage, UsageBy};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::fair::model::Order;
+use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::fair::queue::Queue;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{PoolRecord, SchedulingMode, applied};
@@ -90,7 +90,10 @@ fn statements_start_in_the_order_that_users_see() {
     }
     for open in [None, Some(open)] {
         open.map(|open| registry.apply(open));
-        for (pool, order) in [("batch", Order::Fifo), ("default", Order::Fair)] {
+        for (pool, order) in [
+            ("batch", SchedulingOrder::Fifo),
+            ("default", SchedulingOrder::Fair),
+        ] {
             let (shown, starts) = registry.view(|registry| {
                 let all: Vec<_> = registry.statements_before(None, None).collect();
                 let of_pool = all.iter().filter(|statement| statement.pool == pool);

@@ -227,11 +227,11 @@ fn versions(facts: &Facts, findings: &mut Findings) {
 }
 
 fn limits(totals: Totals, findings: &mut Findings) {
-    let (live, most) = totals.limited_sessions();
+    let (live, max) = totals.limited_sessions();
     // A limit of one session is reached whenever somebody works. That needs no warning.
-    if most > 1 && live.saturating_mul(100) >= most.saturating_mul(LIMIT_WARN_PERCENT) {
+    if max > 1 && live.saturating_mul(100) >= max.saturating_mul(LIMIT_WARN_PERCENT) {
         let setting = totals.session_setting();
-        let (severity, what) = if live >= most {
+        let (severity, what) = if live >= max {
             (Severity::Problem, "new sessions are refused with 429")
         } else {
             (
@@ -243,11 +243,11 @@ fn limits(totals: Totals, findings: &mut Findings) {
             Check::Limits,
             severity,
             None,
-            format!("{live} of {most} sessions are in use: {what}"),
+            format!("{live} of {max} sessions are in use: {what}"),
             format!(
                 "raise the limit: libra admin settings set {setting} {}; or close \
                  unused sessions: libra admin sessions list, close",
-                most.saturating_mul(2)
+                max.saturating_mul(2)
             ),
         );
     }

@@ -1,0 +1,301 @@
+//! The audit log: one line of JSON for each statement, each change of the cluster, and each refused request.
+//!
+//! Every node writes all statements and all changes of the cluster, with their positions in the Raft log. So each
+//! node's file has all of them. Refusals, logins and logouts are written only by the node that received the request.
+//!
+//! The file is opened again for each line, so it can be moved away at any time.
+//!
+//! **Invariant:** the audit log contains no tokens and no results.
+
+pub(crate) mod redaction;
+pub(crate) mod refusals;
+
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::time::Duration;
+
+use crate::clock::now_ms;
+use libra_config::AuditedSql;
+use libra_proto::events::Event;
+use libra_proto::events::event::Kind;
+use libra_proto::json::rfc3339;
+use libra_proto::registry::BatchRecord;
+use libra_proto::secrets;
+use libra_proto::types::{BatchId, JobId, UserName};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use tokio::time::sleep;
+
+use crate::audit::redaction::redacted;
+use crate::audit::refusals::Sender;
+use crate::{Caller, ErrorCode, Identity, Service, ServiceError, StatementSnapshot};
+
+/// The audit log shows at most this many characters of a refused request.
+const MAX_REQUEST_CHARS: usize = 200;
+/// How often the audit log reports the number of refused requests that got no line of their own.
+const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
+/// The error class of a statement whose user lacks a right. The message names the user, the right and the object.
+const PERMISSION_DENIED: &str = "LIBRA_PERMISSION_DENIED";
+
+impl Service {
+    /// Writes the event to the audit log, if events of this kind belong in the log.
+    pub fn audit(&self, event: &Event) {
+        if self.inner.options.config.audit.file.is_none() {
+            return;
+        }
+        let event = &*secrets::redact_event(event);
+        let Some(kind) = &event.kind else { return };
+        let line = match kind {
+            Kind::StatementEnded(it) => it
+                .job_id
+                .parse()
+                .ok()
+                .and_then(|job| self.statement_line(job)),
+            // An event without a user: the nodes moved the session themselves, so no line is written.
+            Kind::SessionMoved(_) if event.user.is_empty() => None,
+            kind => change(kind).map(|(what, change)| {
+                let Event {
+                    user,
+                    administrator,
+                    client,
+                    ..
+                } = event;
+                line(what, user, administrator, client, [("change", change)])
+            }),
+        };
+        if let Some(mut line) = line {
+            let position = event.position.unwrap_or_default();
+            line.insert("at".to_owned(), json!(rfc3339(event.at_ms)));
+            line.insert("logIndex".to_owned(), json!(position.index));
+            line.insert("ordinal".to_owned(), json!(position.ordinal));
+            self.write(line);
+        }
+    }
+
+    /// Writes a request to the audit log if it was refused because its credential is not valid or does not allow the
+    /// request.
+    pub fn audit_refusal(
+        &self,
+        identity: Option<&Identity>,
+        client: Option<SocketAddr>,
+        request: &str,
+        error: &ServiceError,
+    ) {
+        let is_refusal = matches!(
+            error.code,
+            ErrorCode::Unauthenticated | ErrorCode::Forbidden
+        );
+        if !(is_refusal || error.is_hidden) || self.inner.options.config.audit.file.is_none() {
+            return;
+        }
+        let user = identity.map(|identity| identity.user.as_str());
+        let noted = self.inner.refusals.lock().note(Sender::new(user, client));
+        if noted.starts_period {
+            let service = self.clone();
+            tokio::spawn(async move {
+                sleep(REFUSAL_PERIOD).await;
+                service.write_counts();
+            });
+        }
+        if !noted.is_written {
+            return;
+        }
+        let client = client.map(|client| client.to_string());
+        let more = [
+            ("request", json!(shortened(request))),
+            ("outcome", json!(error.code.kind().name)),
+        ];
+        let (user, client) = (user.unwrap_or_default(), client.unwrap_or_default());
+        self.write_now(line("refusal", user, "", &client, more));
+    }
+
+    /// Writes one line for each sender, with the number of refused requests that were not logged one by one.
+    fn write_counts(&self) {
+        let rest = self.inner.refusals.lock().end();
+        for (sender, count) in rest {
+            let (user, client) = match sender {
+                Sender::User(user) => (user, String::new()),
+                Sender::Address(address) => (String::new(), address.to_string()),
+                Sender::Others => (String::new(), "others".to_owned()),
+            };
+            let more = [
+                ("count", json!(count)),
+                ("seconds", json!(REFUSAL_PERIOD.as_secs())),
+            ];
+            self.write_now(line("refusals", &user, "", &client, more));
+        }
+    }
+
+    /// Adds a line to the audit log for an action that does not change the registry. `what` is the name of the action,
+    /// `more` has further fields of the line.
+    pub(crate) fn audit_action<const N: usize>(
+        &self,
+        caller: &Caller,
+        what: &str,
+        more: [(&str, Value); N],
+    ) {
+        let administrator = caller.administrator().map_or("", UserName::as_str);
+        let user = caller.user().as_str();
+        self.write_now(line(what, user, administrator, &caller.client, more));
+    }
+
+    /// Writes a line to the audit log if the caller reads the result of another user.
+    pub(crate) fn audit_result_read(&self, caller: &Caller, statement: &StatementSnapshot) {
+        let record = &statement.record;
+        let reader = caller.identity().map(|identity| identity.user.as_str());
+        if reader.is_some_and(|reader| reader != record.user) {
+            let more = [
+                ("jobId", json!(statement.job().to_string())),
+                ("owner", json!(record.user)),
+            ];
+            self.audit_action(caller, "result-read", more);
+        }
+    }
+
+    /// Writes a line to the audit log if the caller reads the log of another user's batch.
+    pub(crate) fn audit_log_read(&self, caller: &Caller, batch: &BatchRecord) {
+        let reader = caller.identity().map(|identity| identity.user.as_str());
+        if reader.is_some_and(|reader| reader != batch.user) {
+            let more = [
+                ("batchId", json!(BatchId(batch.batch).to_string())),
+                ("owner", json!(batch.user)),
+            ];
+            self.audit_action(caller, "batch-log-read", more);
+        }
+    }
+
+    /// Writes a line when a user logs in to the web console or logs out. `what` is `login` or `logout`. `by` is the
+    /// method of the login; empty for a logout.
+    pub fn audit_login(&self, what: &str, user: &str, client: Option<SocketAddr>, by: &str) {
+        let client = client.map(|client| client.to_string()).unwrap_or_default();
+        self.write_now(line(what, user, "", &client, [("by", json!(by))]));
+    }
+
+    fn statement_line(&self, job: JobId) -> Option<Map<String, Value>> {
+        let record = self.view(|registry| registry.statement(job).cloned())?;
+        let took = |from: u64, to: u64| (from != 0 && to != 0).then(|| to.saturating_sub(from));
+        let error = record.error.as_ref().map(|error| &error.error_class);
+        let refusal = record.error.as_ref();
+        let refusal = refusal.filter(|error| error.error_class == PERMISSION_DENIED);
+        let refusal = refusal.map(|error| &error.message);
+        let cancelled_by = record.cancelled_by.as_ref().map(|requester| {
+            let administrator = Some(&requester.administrator).filter(|it| !it.is_empty());
+            administrator.unwrap_or(&requester.user)
+        });
+        let more = [
+            ("jobId", json!(job.to_string())),
+            ("sessionId", json!(record.session_id)),
+            ("pool", json!(record.pool)),
+            ("source", json!(record.source().label())),
+            ("sql", json!(self.audited_sql(&record.code))),
+            ("outcome", json!(record.state().label())),
+            ("errorClass", json!(error)),
+            ("refusal", json!(refusal)),
+            ("cancelledBy", json!(cancelled_by)),
+            (
+                "durationMs",
+                json!(took(record.submitted_at_ms, record.completed_at_ms)),
+            ),
+            (
+                "executionMs",
+                json!(took(record.started_at_ms, record.completed_at_ms)),
+            ),
+            (
+                "rows",
+                json!(record.result.as_ref().map(|result| result.rows)),
+            ),
+        ];
+        let (user, administrator) = (&record.user, &record.administrator);
+        Some(line("statement", user, administrator, &record.client, more))
+    }
+
+    fn audited_sql(&self, code: &str) -> Option<String> {
+        match self.inner.options.config.audit.sql {
+            AuditedSql::Redacted => Some(redacted(code)),
+            AuditedSql::Full => Some(secrets::redact(code).into_owned()),
+            AuditedSql::None => None,
+        }
+    }
+
+    /// Writes a line to the audit log, with the current time.
+    fn write_now(&self, mut line: Map<String, Value>) {
+        line.insert("at".to_owned(), json!(rfc3339(now_ms())));
+        self.write(line);
+    }
+
+    fn write(&self, mut line: Map<String, Value>) {
+        let Some(file) = &self.inner.options.config.audit.file else {
+            return;
+        };
+        let node = self.inner.options.node_id.0;
+        line.insert("node".to_owned(), json!(node));
+        let text = format!("{}\n", Value::Object(line));
+        let append = || -> io::Result<()> {
+            let mut options = OpenOptions::new();
+            let mut file = options.append(true).create(true).mode(0o600).open(file)?;
+            file.write_all(text.as_bytes())
+        };
+        if let Err(error) = append() {
+            tracing::error!(%error, "cannot write the audit to {}", file.display());
+        }
+    }
+}
+
+fn line<const N: usize>(
+    what: &str,
+    user: &str,
+    administrator: &str,
+    client: &str,
+    more: [(&str, Value); N],
+) -> Map<String, Value> {
+    let first = [
+        ("what", json!(what)),
+        ("user", json!(user)),
+        ("administrator", json!(administrator)),
+        ("client", json!(client)),
+    ];
+    let all = first.into_iter().chain(more);
+    let known = all.filter(|(_, value)| !value.is_null() && *value != "");
+    known
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
+}
+
+/// Returns the name and the details of a change for the audit log. `None` for events that were not caused by a
+/// request.
+fn change(kind: &Kind) -> Option<(&'static str, Value)> {
+    fn of(what: &'static str, change: &impl Serialize) -> Option<(&'static str, Value)> {
+        Some((what, serde_json::to_value(change).ok()?))
+    }
+    match kind {
+        Kind::SessionCreated(it) => of("session-created", it),
+        Kind::SessionEnded(it) => of("session-ended", it),
+        Kind::SessionMoved(it) => of("session-moved", it),
+        Kind::BatchAccepted(it) => of("batch-accepted", it),
+        Kind::BatchEnded(it) => of("batch-ended", it),
+        Kind::PoolChanged(it) => of("pool-changed", it),
+        Kind::PoolRemoved(it) => of("pool-removed", it),
+        Kind::EndpointChanged(it) => of("endpoint-changed", it),
+        Kind::EndpointRemoved(it) => of("endpoint-removed", it),
+        Kind::SettingsChanged(it) => of("settings-changed", it),
+        Kind::TokenCreated(it) => of("token-created", it),
+        Kind::TokenRevoked(it) => of("token-revoked", it),
+        Kind::GrantsChanged(it) => of("grants-changed", it),
+        Kind::NodeStateChanged(it) => of("node-state-changed", it),
+        Kind::NodeRemoved(it) => of("node-removed", it),
+        Kind::Restored(it) => of("restored", it),
+        _ => None,
+    }
+}
+
+/// Returns the beginning of a request, with `…` if the rest was cut off.
+fn shortened(request: &str) -> String {
+    let mut chars = request.chars();
+    let mut text: String = chars.by_ref().take(MAX_REQUEST_CHARS).collect();
+    if chars.next().is_some() {
+        text.push('…');
+    }
+    text
+}

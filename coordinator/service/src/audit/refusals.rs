@@ -1,0 +1,139 @@
+//! Limits how many refused requests the audit log contains. Otherwise a client could fill the disk by repeating a
+//! refused request, even without a credential. Each sender gets some lines per minute, and one more line with the
+//! number of its other refused requests.
+//!
+//! PURE: no runtime, no clock.
+
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::collections::BTreeMap;
+
+/// Maximum number of lines per minute in the audit log for the refused requests of one authenticated user.
+const MAX_LINES_OF_USER: u64 = 200;
+/// Maximum number of lines per minute in the audit log for one address's requests without a valid credential.
+const MAX_LINES_OF_ADDRESS: u64 = 5;
+/// At most this many senders per minute get lines of their own in the audit log.
+const MAX_SENDERS: usize = 50;
+
+/// The sender of a refused request.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Sender {
+    User(String),
+    /// An IPv6 address stands for its /64 network, because one machine may use all addresses of the network.
+    Address(IpAddr),
+    /// All senders after the first [`MAX_SENDERS`] of a minute.
+    Others,
+}
+
+impl Sender {
+    pub(crate) fn new(user: Option<&str>, client: Option<SocketAddr>) -> Self {
+        match (user, client.map(|client| client.ip().to_canonical())) {
+            (Some(user), _) => Self::User(user.to_owned()),
+            (None, Some(IpAddr::V6(address))) => {
+                let network = address.to_bits() & (u128::MAX << 64);
+                Self::Address(IpAddr::V6(network.into()))
+            }
+            (None, address) => Self::Address(address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
+        }
+    }
+}
+
+/// Counts the refused requests of the current minute, for each sender.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals {
+    counts: BTreeMap<Sender, u64>,
+}
+
+/// What the audit log has to do after a refused request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Noted {
+    /// True if the refused request gets a line in the audit log.
+    pub(crate) is_written: bool,
+    /// True if a new minute starts with this refused request. [`Refusals::end`] must be called at the end of the
+    /// minute.
+    pub(crate) starts_period: bool,
+}
+
+impl Refusals {
+    /// Counts a refused request.
+    pub(crate) fn note(&mut self, sender: Sender) -> Noted {
+        let starts_period = self.counts.is_empty();
+        let is_known = self.counts.contains_key(&sender);
+        let sender = if is_known || self.counts.len() < MAX_SENDERS {
+            sender
+        } else {
+            Sender::Others
+        };
+        let lines = max_lines(&sender);
+        let count = self.counts.entry(sender).or_default();
+        *count += 1;
+        Noted {
+            is_written: *count <= lines,
+            starts_period,
+        }
+    }
+
+    /// Ends the minute. Returns the senders with refused requests that got no line in the audit log, and the number of
+    /// these requests.
+    pub(crate) fn end(&mut self) -> Vec<(Sender, u64)> {
+        let counts = std::mem::take(&mut self.counts).into_iter();
+        let rest = counts.map(|(sender, count)| {
+            let lines = max_lines(&sender);
+            (sender, count.saturating_sub(lines))
+        });
+        rest.filter(|(_, count)| *count > 0).collect()
+    }
+}
+
+fn max_lines(sender: &Sender) -> u64 {
+    match sender {
+        Sender::User(_) => MAX_LINES_OF_USER,
+        Sender::Address(_) => MAX_LINES_OF_ADDRESS,
+        Sender::Others => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn written(refusals: &mut Refusals, sender: &Sender, count: usize) -> usize {
+        let notes = (0..count).map(|_| refusals.note(sender.clone()));
+        notes.filter(|noted| noted.is_written).count()
+    }
+
+    #[test]
+    fn sixty_guesses_of_a_user_have_sixty_lines() {
+        let mut refusals = Refusals::default();
+        let bob = Sender::new(Some("bob"), None);
+        assert_eq!(written(&mut refusals, &bob, 60), 60);
+        assert_eq!(refusals.end(), []);
+        assert_eq!(written(&mut refusals, &bob, 1_000), 200);
+        assert_eq!(refusals.end(), [(bob, 800)]);
+    }
+
+    #[test]
+    fn whoever_has_no_credential_gets_a_few_lines_and_a_sum() {
+        let mut refusals = Refusals::default();
+        let of = |address: &str| Sender::new(None, Some(address.parse().unwrap()));
+        let one = of("10.0.0.1:1");
+        assert_eq!(one, of("[::ffff:10.0.0.1]:2"));
+        assert!(refusals.note(one.clone()).starts_period);
+        assert_eq!(written(&mut refusals, &one, 100_000), 4);
+        // All addresses of one network count as one sender.
+        for host in 1..1_000 {
+            refusals.note(of(&format!("[2001:db8::{host:x}]:1")));
+        }
+        let network = of("[2001:db8::]:1");
+        assert_eq!(refusals.end(), [(one, 99_996), (network, 994)]);
+        assert_eq!(refusals.end(), []);
+    }
+
+    #[test]
+    fn many_addresses_are_no_way_around() {
+        let mut refusals = Refusals::default();
+        let addresses = (0..100_000_u32).map(|n| SocketAddr::new(IpAddr::V4(n.into()), 1));
+        let notes = addresses.map(|it| refusals.note(Sender::new(None, Some(it))));
+        assert_eq!(notes.filter(|it| it.is_written).count(), MAX_SENDERS);
+        assert_eq!(refusals.end(), [(Sender::Others, 99_950)]);
+    }
+}

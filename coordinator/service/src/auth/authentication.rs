@@ -1,0 +1,309 @@
+//! Authentication: finds the user to whom a credential belongs. All ports use this module.
+//!
+//! **Invariant:** errors do not say why a token is not valid, so guessing reveals nothing. A node accepts tokens only
+//! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge.
+
+use std::future::pending;
+use std::time::Duration;
+
+use libra_config::Authentication;
+use libra_proto::registry::TokenRecord;
+use libra_proto::types::{BatchId, JobId};
+use libra_raft::registry::Registry;
+use tokio::time::timeout;
+
+use crate::auth::jwt::{Claims, LEEWAY_SECONDS};
+use crate::auth::tokens::{BOOTSTRAP, READER, admins, hash, is_built_in_user, parts};
+use crate::{ErrorCode, Identity, Role, Service, ServiceError};
+
+/// Maximum time between two checks of an open stream's credential.
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The credentials that came with a request. If a request has both a token and a certificate, the token is used.
+#[derive(Debug, Clone, Default)]
+pub struct Credentials<'a> {
+    /// Value of the header `Authorization`, which should be `Bearer <token>`.
+    pub authorization: Option<&'a [u8]>,
+    /// User, groups and expiry from the client's TLS certificate.
+    pub certificate: Option<Claims>,
+}
+
+impl Service {
+    /// Finds the sender of a request. `None` if authentication is off: then everybody may do everything.
+    ///
+    /// An expired credential is accepted for some more time, but only for calls about statements that were submitted
+    /// with it. `libra_front` refuses all other calls with an expired credential.
+    ///
+    /// # Errors
+    /// When the credential is missing or not valid, or this node does not know a leader.
+    pub async fn identify(
+        &self,
+        credentials: Credentials<'_>,
+    ) -> Result<Option<Identity>, ServiceError> {
+        if !self.requires_authentication() {
+            return Ok(None);
+        }
+        let accepts = |method| self.authentication_methods().contains(&method);
+        let Some(token) = credentials.authorization.and_then(bearer_token) else {
+            let certificate = credentials.certificate;
+            let certificate = certificate.filter(|_| accepts(Authentication::Certificate));
+            let claims = certificate
+                .ok_or_else(|| refused("the header `Authorization: Bearer <token>` is missing"))?;
+            let credential = hash(&format!("{claims:?}"));
+            let identity = self.identity(claims, &credential, 0);
+            return identity.map(Some).ok_or_else(|| {
+                refused(
+                    "the certificate has expired, or its common name is not allowed as a user name",
+                )
+            });
+        };
+        if self.inner.registry.handle.leader().is_none() {
+            return Err(ServiceError::no_leader(false));
+        }
+        if accepts(Authentication::Token)
+            && let Some(identity) = self.identity_of_token(token)
+        {
+            return Ok(Some(identity));
+        }
+        if accepts(Authentication::Jwt)
+            && let Some(claims) = self.inner.provider.accept(token).await
+            && let Some(identity) = self.identity(claims, &hash(token), LEEWAY_SECONDS * 1_000)
+        {
+            return Ok(Some(identity));
+        }
+        let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
+        if bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token)) && !self.has_had_admin() {
+            // The bootstrap token becomes valid once the leader has committed it. Until then, the client gets an error
+            // that makes it retry.
+            return Err(ServiceError::no_leader(false));
+        }
+        Err(refused("the token is not valid"))
+    }
+
+    /// Waits until the caller's credential is revoked or expires, and returns the error that ends the call.
+    /// `has_submitted`: whether the call is about a statement that was submitted with this credential. Such a call may
+    /// go on for some time after the credential has expired. Waits forever if authentication is off.
+    ///
+    /// # Cancel safety
+    /// May be dropped at any time.
+    pub async fn until_invalid(
+        &self,
+        identity: Option<&Identity>,
+        has_submitted: bool,
+    ) -> ServiceError {
+        let Some(identity) = identity else {
+            return pending().await;
+        };
+        let ends_at_ms = if has_submitted {
+            identity.grace_ends_at_ms
+        } else {
+            identity.ends_at_ms
+        };
+        let mut tokens = self.inner.waiters.tokens();
+        loop {
+            if self.is_revoked(identity) {
+                return refused("the token was revoked");
+            }
+            let left_ms = ends_at_ms.saturating_sub(self.now_ms());
+            if left_ms == 0 {
+                return refused("the credential has expired");
+            }
+            // The registry's clock may jump, so the expiry is checked again regularly.
+            let left = Duration::from_millis(left_ms).min(MAX_CHECK_INTERVAL);
+            if let Ok(Err(_closed)) = timeout(left, tokens.changed()).await {
+                return pending().await;
+            }
+        }
+    }
+
+    /// Whether the caller's token was revoked or replaced since the request arrived.
+    pub fn is_revoked(&self, identity: &Identity) -> bool {
+        let id = &identity.token_id;
+        !id.is_empty() && !self.view(|it| it.token(id).is_some_and(|token| is_active(it, token)))
+    }
+
+    /// Whether the statement was submitted with the caller's credential.
+    pub fn has_submitted(&self, identity: Option<&Identity>, job: JobId) -> bool {
+        let is_same = |it: &Identity| {
+            let credential = self.view(|registry| Some(registry.statement(job)?.credential));
+            credential == Some(it.credential)
+        };
+        identity.is_some_and(is_same)
+    }
+
+    /// Whether the batch was submitted with this credential.
+    pub fn has_submitted_batch(&self, identity: Option<&Identity>, id: BatchId) -> bool {
+        let credential = identity.map(|identity| identity.credential);
+        let batch = self.view(|registry| registry.batch(id).map(|batch| batch.credential));
+        credential.is_some() && batch == credential
+    }
+
+    /// The methods of authentication that this node accepts.
+    pub(crate) fn authentication_methods(&self) -> &[Authentication] {
+        let methods = &self.inner.options.config.security.authentication;
+        methods.as_deref().unwrap_or(&[Authentication::Token])
+    }
+
+    /// Whether callers must authenticate.
+    ///
+    /// Without the setting `security.authentication`, a node that listens only on loopback addresses requires no
+    /// authentication. A cluster that was created before Libra had tokens requires no authentication either, until its
+    /// first administrator's token is created.
+    pub fn requires_authentication(&self) -> bool {
+        let config = &self.inner.options.config;
+        match &config.security.authentication {
+            Some(methods) => !methods.is_empty(),
+            None if config.listens_on_loopback() => false,
+            None => self.view(|it| !it.has_accepted_statements() || has_had_admin(it)),
+        }
+    }
+
+    /// Whether an administrator's token exists or has ever existed.
+    pub fn has_had_admin(&self) -> bool {
+        self.view(has_had_admin)
+    }
+
+    /// Returns the user of a token that Libra issued; `None` if the token is not valid.
+    fn identity_of_token(&self, token: &str) -> Option<Identity> {
+        let record = self.view(|registry| record_of(registry, token).cloned())?;
+        let claims = Claims {
+            user: record.user,
+            groups: record.groups,
+            expires_at_ms: record.expires_at_ms,
+        };
+        // An administrator's token may name one of Libra's built-in users, because administrators may see and do
+        // everything anyway. No other credential may name a built-in user.
+        let identity = if record.role == Role::Admin.label() {
+            self.identity_of_any(claims, &record.hash, 0)
+        } else {
+            self.identity(claims, &record.hash, 0)
+        };
+        let identity = identity?;
+        let is_reader = record.role == READER;
+        Some(Identity {
+            role: if is_reader {
+                Role::User
+            } else {
+                self.role(&record.role, identity.user.as_str(), &identity.groups)
+            },
+            is_reader,
+            token_id: record.id,
+            ..identity
+        })
+    }
+
+    /// Returns the identity behind a credential. The credential counts as valid for `leeway_ms` after its expiry.
+    /// `None` if it expired too long ago, or names a built-in user of Libra.
+    fn identity(&self, claims: Claims, hash: &[u8], leeway_ms: u64) -> Option<Identity> {
+        if is_built_in_user(&claims.user) {
+            let user = claims.user;
+            tracing::warn!(
+                user,
+                "a credential is refused: its user is one of Libra itself"
+            );
+            return None;
+        }
+        self.identity_of_any(claims, hash, leeway_ms)
+    }
+
+    /// Like `identity`, but also accepts credentials that name a built-in user of Libra.
+    fn identity_of_any(&self, claims: Claims, hash: &[u8], leeway_ms: u64) -> Option<Identity> {
+        let ends_after = |more_ms: u64| match claims.expires_at_ms {
+            0 => u64::MAX,
+            expires_at_ms => expires_at_ms.saturating_add(more_ms),
+        };
+        let grace = self.inner.options.config.security.expired_grace.as_millis();
+        let grace_ms = u64::try_from(grace).unwrap_or(u64::MAX);
+        let ends_at_ms = ends_after(leeway_ms);
+        let grace_ends_at_ms = ends_after(leeway_ms.max(grace_ms));
+        let now_ms = self.now_ms();
+        if grace_ends_at_ms <= now_ms {
+            return None;
+        }
+        Some(Identity {
+            role: self.role("", &claims.user, &claims.groups),
+            has_expired: ends_at_ms <= now_ms,
+            user: claims.user.parse().ok()?,
+            groups: claims.groups,
+            expires_at_ms: claims.expires_at_ms,
+            ends_at_ms,
+            grace_ends_at_ms,
+            credential: hash
+                .first_chunk()
+                .map_or(0, |first| u64::from_be_bytes(*first)),
+            is_reader: false,
+            token_id: String::new(),
+        })
+    }
+
+    /// Returns the role of a user: the token's role or the role in the configuration file, whichever is higher.
+    /// `of_token` is the token's role, and may be empty.
+    pub(crate) fn role(&self, of_token: &str, user: &str, groups: &[String]) -> Role {
+        let security = &self.inner.options.config.security;
+        if of_token == Role::Admin.label() || security.admins.include(user, groups) {
+            Role::Admin
+        } else if of_token == Role::Viewer.label() || security.viewers.include(user, groups) {
+            Role::Viewer
+        } else {
+            Role::User
+        }
+    }
+}
+
+fn has_had_admin(registry: &Registry) -> bool {
+    admins(registry).next().is_some()
+}
+
+/// Whether a token is neither revoked nor replaced. The bootstrap token counts as replaced as soon as any administrator
+/// gets a token.
+fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
+    let is_replaced = || token.id == BOOTSTRAP && admins(registry).count() != 1;
+    token.revoked_at_ms == 0 && !is_replaced()
+}
+
+/// Finds the record of a token. `None` if the secret in the token is wrong, or the token was revoked or replaced.
+fn record_of<'a>(registry: &'a Registry, token: &str) -> Option<&'a TokenRecord> {
+    // Compares hashes, so that the duration of the comparison reveals nothing about the secret.
+    let bootstrap = registry.token(BOOTSTRAP);
+    let record = match bootstrap.filter(|record| record.hash == hash(token)) {
+        Some(record) => record,
+        None => {
+            let (id, secret) = parts(token)?;
+            let record = registry.token(id).filter(|_| id != BOOTSTRAP)?;
+            (record.hash == hash(secret)).then_some(record)?
+        }
+    };
+    is_active(registry, record).then_some(record)
+}
+
+/// Returns the token in `Bearer <token>`; `None` if the header has another form.
+pub fn bearer_token(authorization: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(authorization).ok()?;
+    let (scheme, token) = text.split_once(' ')?;
+    let token = token.trim();
+    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
+}
+
+fn refused(message: &str) -> ServiceError {
+    ServiceError::new(ErrorCode::Unauthenticated, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_bearer_is_read() {
+        for (header, token) in [
+            ("Bearer abc", Some("abc")),
+            ("bearer  abc ", Some("abc")),
+            ("Basic abc", None),
+            ("Bearer", None),
+            ("Bearer ", None),
+            ("", None),
+        ] {
+            assert_eq!(bearer_token(header.as_bytes()), token, "{header}");
+        }
+        assert_eq!(bearer_token(b"Bearer \xff"), None);
+    }
+}

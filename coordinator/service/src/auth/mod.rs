@@ -1,0 +1,11 @@
+//! Who a caller is, and what the caller may do and hold.
+
+pub(crate) mod authentication;
+pub(crate) mod discovery;
+pub(crate) mod grant_review;
+pub(crate) mod jwk;
+pub(crate) mod jwt;
+pub(crate) mod rights;
+pub(crate) mod shares;
+pub(crate) mod sign_on;
+pub(crate) mod tokens;

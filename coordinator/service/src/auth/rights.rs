@@ -1,0 +1,528 @@
+//! Rights on tables: who may do what in Spark. Libra's plug-in in Spark checks them.
+
+use futures::future::join_all;
+use libra_actors::spark::{
+    CatalogObject, Client, ClientOptions, GrantAnswer, GrantMessage, GrantRequest,
+};
+use libra_config::{Launch, Manager};
+use libra_proto::registry::{
+    ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
+    applied, command,
+};
+use libra_proto::types::{GrantError, Naming};
+use libra_raft::registry::Registry;
+use tokio::time::Instant;
+
+use crate::auth::grant_review::{AskedGrant, Principals, Review};
+use crate::caller::forbidden;
+use crate::{Caller, ErrorCode, READER, Role, Service, ServiceError};
+
+/// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
+const MAX_GRANT_BYTES: usize = 4_096;
+
+/// Settings with this prefix define catalogs, and so decide which table a name refers to.
+const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
+
+/// Conditions for a list of grants. `None` matches all.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct GrantFilter<'a> {
+    /// True = lists missing rights instead of granted rights. Missing rights are recorded unless rights are `off`.
+    pub missing: bool,
+    /// Only grants to this user, to the groups that the user had at the last login, and to everyone.
+    pub user: Option<&'a str>,
+    /// Only grants on this object, and on the schema, catalog or folder that contains it.
+    pub object: Option<(&'a str, Naming)>,
+}
+
+/// A grant in a list.
+#[derive(Debug, Clone)]
+pub struct ListedGrant {
+    pub record: GrantRecord,
+    /// Why the grant probably helps nobody. `None` if Libra knows its user or group.
+    pub warning: Option<String>,
+}
+
+/// What a call of [`Service::change_rights`] has done.
+#[derive(Debug, Clone)]
+pub struct GrantOutcome {
+    /// False if there was nothing to change.
+    pub changed: bool,
+    /// The grants as Libra has understood them, in the order of the request.
+    pub grants: Vec<Grant>,
+    /// What may differ from the caller's intention, as sentences.
+    pub warnings: Vec<String>,
+}
+
+/// Parses a grant: see [`Grant::parse`].
+///
+/// # Errors
+/// When one of the three parts is not allowed.
+pub fn parse_grant(
+    right: &str,
+    object: &str,
+    to: &str,
+    naming: Naming,
+) -> Result<AskedGrant, ServiceError> {
+    let grant =
+        Grant::parse(right, object, to, naming).map_err(|GrantError { field, allowed }| {
+            let value = match field {
+                "right" => right,
+                "to" => to,
+                _ => object,
+            };
+            ServiceError::invalid(field, value, allowed)
+        })?;
+    let names_user = Grant::names_user(to);
+    Ok(AskedGrant { grant, names_user })
+}
+
+impl Service {
+    /// Lists grants. Administrators and viewers see all. Other users see the grants that apply to them, and the grants on
+    /// objects for which they have the right `OWN`.
+    ///
+    /// # Errors
+    /// When the object of the filter cannot be read, or there is no leader.
+    pub async fn grants(
+        &self,
+        caller: &Caller,
+        filter: GrantFilter<'_>,
+    ) -> Result<Vec<ListedGrant>, ServiceError> {
+        let object = filter.object.map(|(text, naming)| {
+            Grant::parse_object(text, naming)
+                .map_err(|error| ServiceError::invalid(error.field, text, error.allowed))
+        });
+        let object = object.transpose()?;
+        let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
+        self.catch_up(caller).await?;
+        if filter.missing {
+            self.fetch_missing_rights().await;
+        }
+        let principals = self.principals();
+        Ok(self.view(|registry| {
+            let owned = owned_by(registry, caller);
+            let is_visible = |grant: &Grant| {
+                caller.sees_only().is_none()
+                    || grant.applies_to_user(caller.user().as_str(), caller.groups())
+                    || owned.iter().any(|it| it.applies_to_object(grant))
+            };
+            let matches = |grant: &Grant| {
+                user.is_none_or(|user| grant.applies_to_user(user, groups_of(registry, user)))
+                    && object.as_ref().is_none_or(|it| grant.applies_to_object(it))
+            };
+            let found = registry.grants().filter(|record| {
+                record.is_missing == filter.missing
+                    && record
+                        .grant
+                        .as_ref()
+                        .is_some_and(|it| is_visible(it) && matches(it))
+                    && !(filter.missing && is_granted(registry, record))
+            });
+            let listed = found.map(|record| ListedGrant {
+                warning: record
+                    .grant
+                    .as_ref()
+                    .filter(|_| !record.is_missing)
+                    .and_then(|it| principals.doubt(it)),
+                record: record.clone(),
+            });
+            listed.collect()
+        }))
+    }
+
+    /// Grants or revokes rights on one object. Statements that are submitted after this call have the new rights.
+    ///
+    /// # Errors
+    /// When a grant is too long, the caller is no administrator and lacks the right `OWN`, or there is no leader.
+    /// [`ErrorCode::NotRevoked`] if a revocation would take nothing away, although its caller expects that. Then none of
+    /// the rights is revoked.
+    pub async fn change_rights(
+        &self,
+        caller: &Caller,
+        grants: Vec<AskedGrant>,
+        change: GrantChange,
+    ) -> Result<GrantOutcome, ServiceError> {
+        if caller.may_administer().is_err() {
+            self.check_owns(caller, &grants).await?;
+        }
+        let Some(first) = grants.first() else {
+            return Err(ServiceError::invalid(
+                "rights",
+                "",
+                "at least one right and one name",
+            ));
+        };
+        let object = self.catalog_object(&first.grant).await;
+        self.review_and_commit(caller, &grants, change, object.as_ref())
+            .await
+    }
+
+    /// Asks the Spark servers about the object of a grant. `None` if none of them answers.
+    async fn catalog_object(&self, grant: &Grant) -> Option<CatalogObject> {
+        if matches!(grant.kind(), ObjectKind::Path | ObjectKind::Code) {
+            return None;
+        }
+        let (clients, grant) = (self.working_servers(), GrantMessage::from(grant));
+        let answers = join_all(clients.iter().map(|it| it.catalog_object(&grant))).await;
+        // Servers can have different catalogs.
+        answers.into_iter().flatten().max_by_key(|it| it.exists)
+    }
+
+    /// Clients for the shared Spark servers that run statements now.
+    fn working_servers(&self) -> Vec<Client> {
+        let endpoints = &self.inner.options.endpoints;
+        let names = endpoints.names().into_iter();
+        let up = names.filter(|name| endpoints.is_up(name) == Some(true));
+        let found = up.filter_map(|name| endpoints.find(&name).ok());
+        let clients = found.filter_map(|it| Client::new(&it, ClientOptions::default()).ok());
+        clients.collect()
+    }
+
+    /// Compares a change with the present grants, users and groups, and commits it.
+    async fn review_and_commit(
+        &self,
+        caller: &Caller,
+        asked: &[AskedGrant],
+        change: GrantChange,
+        object: Option<&CatalogObject>,
+    ) -> Result<GrantOutcome, ServiceError> {
+        self.catch_up(caller).await?;
+        let principals = self.principals();
+        let owners = object.into_iter().flat_map(|it| &it.owners);
+        let owners: Vec<Grant> = owners.filter_map(GrantMessage::to_grant).collect();
+        let reviewed = self.view(|registry| {
+            let granted = registry.grants().filter(|record| !record.is_missing);
+            let review = Review {
+                granted: granted.filter_map(|it| it.grant.as_ref()).collect(),
+                owners: object.map(|_| owners.as_slice()),
+                is_unknown_object: object.is_some_and(|it| !it.exists),
+                principals: &principals,
+                mode: rights_mode(registry),
+            };
+            match change {
+                GrantChange::Revoke => review.revocation(asked),
+                _ => Ok(review.grant(asked)),
+            }
+        });
+        let reviewed = reviewed.map_err(|why| ServiceError::new(ErrorCode::NotRevoked, why))?;
+        Ok(GrantOutcome {
+            changed: self
+                .propose_grants(caller, reviewed.changes, change)
+                .await?,
+            grants: reviewed.meant,
+            warnings: reviewed.warnings,
+        })
+    }
+
+    /// The users and groups that Libra knows from tokens, logins and its configuration.
+    fn principals(&self) -> Principals {
+        let mut principals = Principals::new(self.requires_authentication());
+        let security = &self.inner.options.config.security;
+        let lists = [&security.admins, &security.viewers].into_iter();
+        for members in lists.chain(security.pools.values()) {
+            principals.add_groups(&members.groups);
+            for user in &members.users {
+                principals.add_user(user, &[], security.admins.users.contains(user));
+            }
+        }
+        self.view(|registry| {
+            for token in registry.tokens() {
+                principals.add_groups(&token.groups);
+                if token.revoked_at_ms == 0 {
+                    let role = self.role(&token.role, &token.user, &token.groups);
+                    principals.add_user(&token.user, &token.groups, role == Role::Admin);
+                } else {
+                    principals.add_user(&token.user, &[], false);
+                }
+            }
+            for user in registry.users() {
+                principals.add_user(&user.user, &user.groups, user.is_admin);
+            }
+        });
+        principals
+    }
+
+    /// Checks that the caller has the right `OWN` on the objects of these grants. Only Spark's catalog knows who has
+    /// created a table, so a table's creator must use the SQL statements `GRANT` and `REVOKE` instead.
+    async fn check_owns(&self, caller: &Caller, grants: &[AskedGrant]) -> Result<(), ServiceError> {
+        caller.may_run()?;
+        self.catch_up(caller).await?;
+        let owns_all = self.view(|registry| {
+            let owned = owned_by(registry, caller);
+            let is_owned =
+                |asked: &AskedGrant| owned.iter().any(|it| it.applies_to_object(&asked.grant));
+            !owned.is_empty() && grants.iter().all(is_owned)
+        });
+        if owns_all && !self.statement_access(caller).is_reader {
+            return Ok(());
+        }
+        Err(forbidden(format!(
+            "`{}` is not an admin, and cannot use the right OWN on this object. The user who created a table can run the \
+             SQL statements GRANT and REVOKE",
+            caller.user()
+        )))
+    }
+
+    /// Refuses settings that would make table names refer to other tables, because rights depend on these names.
+    ///
+    /// # Errors
+    /// When the caller may not set one of the keys.
+    pub fn check_catalog_settings<'a>(
+        &self,
+        caller: &Caller,
+        mut keys: impl Iterator<Item = &'a String>,
+    ) -> Result<(), ServiceError> {
+        match keys.find(|key| key.starts_with(CATALOG_SETTINGS)) {
+            Some(key) if self.checks_rights(caller) && caller.may_administer().is_err() => {
+                Err(forbidden(format!(
+                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}` while rights are checked. An administrator can \
+                     set it for the Spark server",
+                    caller.user()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
+    /// this.
+    pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
+        match self.commit_statement(request).await {
+            Ok(outcome) => GrantAnswer {
+                warnings: outcome.warnings,
+                ..GrantAnswer::default()
+            },
+            Err(error) => GrantAnswer {
+                is_not_revoked: error.code == ErrorCode::NotRevoked,
+                error: error.message,
+                ..GrantAnswer::default()
+            },
+        }
+    }
+
+    async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
+        let caller = self.caller(Instant::now());
+        let caller = caller.on_behalf_of(request.user.parse().ok())?;
+        let change = match request.revoke {
+            true => GrantChange::Revoke,
+            false => GrantChange::Grant,
+        };
+        let mut asked = Vec::new();
+        for mut grant in request.grants.iter().filter_map(GrantMessage::to_grant) {
+            let to = match request.users.contains(&grant.to) {
+                true => format!("user:{}", grant.to),
+                false => grant.to,
+            };
+            grant.to = Grant::parse_principal(&to)
+                .map_err(|error| ServiceError::invalid(error.field, &*to, error.allowed))?;
+            let names_user = Grant::names_user(&to);
+            asked.push(AskedGrant { grant, names_user });
+        }
+        self.review_and_commit(&caller, &asked, change, request.object.as_ref())
+            .await
+    }
+
+    /// Records the rights that statements have lacked, as far as Spark has reported them.
+    pub async fn record_missing_rights(&self) {
+        if self.view(rights_mode) != RightsMode::Off {
+            let reported = self.inner.spark_operations.missing_rights();
+            self.record_missing(&reported).await;
+        }
+    }
+
+    /// Asks the Spark servers for the rights that were missing, and records them. The regular reports come only while
+    /// statements run, so they can lack the last refusals.
+    async fn fetch_missing_rights(&self) {
+        let clients = self.working_servers();
+        let answers = join_all(clients.iter().map(Client::take_missing_rights)).await;
+        let reported: Vec<_> = answers.into_iter().flatten().flatten().collect();
+        self.record_missing(&reported).await;
+    }
+
+    async fn record_missing(&self, reported: &[GrantMessage]) {
+        let missing: Vec<Grant> = self.view(|registry| {
+            let grants = reported.iter().filter_map(GrantMessage::to_grant);
+            // A request that does not come from Libra has no user.
+            let grants = grants.filter(|grant| !grant.to.is_empty() && !is_too_long(grant));
+            grants.filter(|it| !registry.has_grant_record(it)).collect()
+        });
+        if !missing.is_empty() {
+            let caller = self.caller(Instant::now());
+            // After an error, the next statement that lacks these rights reports them again.
+            let _ = self
+                .propose_grants(&caller, missing, GrantChange::Report)
+                .await;
+        }
+    }
+
+    async fn propose_grants(
+        &self,
+        caller: &Caller,
+        grants: Vec<Grant>,
+        change: GrantChange,
+    ) -> Result<bool, ServiceError> {
+        if grants.iter().any(is_too_long) {
+            let allowed = format!("at most {MAX_GRANT_BYTES} bytes, with the right and the user");
+            return Err(ServiceError::invalid("object", "", allowed));
+        }
+        let change = ChangeGrants {
+            grants,
+            change: change.into(),
+        };
+        let applied = self
+            .propose(caller, command::Kind::ChangeGrants(change))
+            .await?;
+        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+    }
+
+    /// What the caller may do in Spark.
+    pub fn statement_access(&self, caller: &Caller) -> StatementAccess {
+        let Some(identity) = caller.identity() else {
+            return StatementAccess {
+                is_admin: true,
+                ..StatementAccess::default()
+            };
+        };
+        if caller.administrator().is_some() {
+            // The administrator acts with the other user's rights, as they were at that user's last statement.
+            let user = self.view(|registry| registry.user(caller.user().as_str()).cloned());
+            let user = user.unwrap_or_default();
+            return StatementAccess {
+                groups: user.groups,
+                is_admin: user.is_admin,
+                ..StatementAccess::default()
+            };
+        }
+        let (user, groups) = (identity.user.as_str(), &identity.groups);
+        StatementAccess {
+            groups: groups.clone(),
+            is_admin: identity.role == Role::Admin || self.role("", user, groups) == Role::Admin,
+            is_reader: identity.is_reader,
+            runs_again: false,
+        }
+    }
+
+    /// Checks that the caller may run batches and upload files for them. A batch's program can read everything that
+    /// Spark can read, so the rights on tables do not restrict the program.
+    ///
+    /// # Errors
+    /// When the caller is a viewer, has a token that only reads tables, or lacks the right `CODE`, or there is no leader.
+    pub(crate) async fn may_run_programs(&self, caller: &Caller) -> Result<(), ServiceError> {
+        caller.may_run()?;
+        let access = self.statement_access(caller);
+        let user = caller.user();
+        if access.is_reader {
+            let message = format!(
+                "this token of `{user}` only reads tables, and a batch can do more: an administrator can create a token \
+                 without the role `{READER}`"
+            );
+            return Err(forbidden(message));
+        }
+        // A right that was revoked on another node must not count here.
+        self.catch_up(caller).await?;
+        let needed = Grant {
+            right: Right::Code.into(),
+            kind: ObjectKind::Code.into(),
+            name: Vec::new(),
+            to: user.to_string(),
+        };
+        let (mode, is_allowed) = self.view(|registry| {
+            let is_allowed = access.is_admin || has_grant(registry, &needed, &access.groups);
+            (rights_mode(registry), is_allowed)
+        });
+        if is_allowed {
+            return Ok(());
+        }
+        if !matches!(mode, RightsMode::Off | RightsMode::Unspecified) {
+            // After an error, the next batch reports it.
+            let _ = self.report_missing(caller, needed).await;
+        }
+        if let Some(reason) = self
+            .config()
+            .batch_launch()
+            .as_ref()
+            .and_then(access_to_coordinators)
+        {
+            return Err(forbidden(format!(
+                "`{user}` lacks the right CODE. Here a batch always needs it, because its program {reason}. An \
+                 administrator can grant it: libra admin rights grant CODE --to {user}"
+            )));
+        }
+        match mode {
+            RightsMode::On => Err(forbidden(format!(
+                "`{user}` lacks the right CODE, which a batch needs, because its program can read all that Spark can \
+                 read. An administrator can grant it: libra admin rights grant CODE --to {user}"
+            ))),
+            RightsMode::Report | RightsMode::Off | RightsMode::Unspecified => Ok(()),
+        }
+    }
+
+    /// Records a right that somebody lacks.
+    async fn report_missing(&self, caller: &Caller, needed: Grant) -> Result<(), ServiceError> {
+        if self.view(|registry| registry.has_grant_record(&needed)) {
+            return Ok(());
+        }
+        let reporting = self.propose_grants(caller, vec![needed], GrantChange::Report);
+        reporting.await.map(drop)
+    }
+
+    /// Whether Spark has to know the latest grants before it runs a plan of this caller.
+    pub fn checks_rights(&self, caller: &Caller) -> bool {
+        let is_reader = caller.identity().is_some_and(|identity| identity.is_reader);
+        is_reader || self.rights_are_on()
+    }
+
+    pub(crate) fn rights_are_on(&self) -> bool {
+        self.view(|registry| rights_mode(registry) == RightsMode::On)
+    }
+}
+
+fn is_too_long(grant: &Grant) -> bool {
+    grant.text().len() > MAX_GRANT_BYTES
+}
+
+fn rights_mode(registry: &Registry) -> RightsMode {
+    let settings = registry.settings();
+    settings.map_or(RightsMode::Off, |settings| settings.rights())
+}
+
+/// Whether somebody has granted a right that was missing.
+fn is_granted(registry: &Registry, missing: &GrantRecord) -> bool {
+    let Some(needed) = &missing.grant else {
+        return true;
+    };
+    has_grant(registry, needed, groups_of(registry, &needed.to))
+}
+
+/// The groups of the user's last login.
+fn groups_of<'a>(registry: &'a Registry, user: &str) -> &'a [String] {
+    registry.user(user).map_or(&[], |user| &user.groups)
+}
+
+/// The grants that give the caller the right `OWN`.
+fn owned_by<'a>(registry: &'a Registry, caller: &Caller) -> Vec<&'a Grant> {
+    let granted = registry.grants().filter(|record| !record.is_missing);
+    let grants = granted.filter_map(|record| record.grant.as_ref());
+    let owned = grants.filter(|grant| {
+        grant.right() == Right::Own
+            && grant.applies_to_user(caller.user().as_str(), caller.groups())
+    });
+    owned.collect()
+}
+
+/// Whether a user with these groups has a right.
+fn has_grant(registry: &Registry, needed: &Grant, groups: &[String]) -> bool {
+    let mut granted = registry.grants().filter(|record| !record.is_missing);
+    granted.any(|record| {
+        let grant = record.grant.as_ref();
+        grant.is_some_and(|grant| grant.covers(needed, groups))
+    })
+}
+
+/// How the program of a batch could get the secrets of the coordinators; `None` if it cannot.
+fn access_to_coordinators(launch: &Launch) -> Option<&'static str> {
+    if launch.runs_batches_on_coordinator() {
+        return Some("runs on the machine of a coordinator");
+    }
+    (launch.manager() == Some(Manager::Kubernetes))
+        .then_some("can create pods and read those of others")
+}

@@ -1,0 +1,253 @@
+//! Counts what each user holds of this node: requests, streams, connections, and memory for requests.
+//!
+//! One user can hold only a share of each limit (`libra.limits.user-share`), so that others always find room.
+//! Administrators can exceed a limit by a reserve. The registry does the same for the limits of the cluster, such as
+//! sessions: see `raft/src/registry/apply/limits.rs`.
+//!
+//! **Invariant:** what a request holds is free again when the request ends, for whatever reason.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use libra_config::Config;
+use libra_proto::types::{UserName, admin_reserve, user_share};
+use parking_lot::Mutex;
+
+use crate::{ErrorCode, Identity, Limit, Role, Service, ServiceError};
+
+/// What all callers hold of each limit. Cheap to clone: all clones share the same state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Shares(Arc<Mutex<HashMap<Limit, Taken>>>);
+
+#[derive(Debug, Default)]
+struct Taken {
+    total: u64,
+    by_user: HashMap<UserName, u64>,
+}
+
+/// A caller who can hold parts of this node's limits. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Holder {
+    shares: Shares,
+    config: Arc<Config>,
+    /// `None` if authentication is off. The share then has no effect.
+    user: Option<UserName>,
+    is_admin: bool,
+}
+
+/// A part of a limit that a caller holds. Dropping this value frees the part.
+#[derive(Debug)]
+pub struct Held {
+    holder: Holder,
+    limit: Limit,
+    amount: AtomicU64,
+}
+
+impl Service {
+    /// Returns the sender of a request as a holder of this node's limits.
+    pub fn holder(&self, identity: Option<&Identity>) -> Holder {
+        Holder {
+            shares: self.inner.shares.clone(),
+            config: self.config(),
+            user: identity.map(|identity| identity.user.clone()),
+            is_admin: identity.is_some_and(|identity| identity.role == Role::Admin),
+        }
+    }
+}
+
+impl Holder {
+    /// Takes `amount` of a limit of this node, until the returned value is dropped.
+    ///
+    /// # Errors
+    /// When the limit is reached, or the caller's share of it.
+    pub fn hold(&self, limit: Limit, amount: u64) -> Result<Held, ServiceError> {
+        let held = Held {
+            holder: self.clone(),
+            limit,
+            amount: AtomicU64::new(0),
+        };
+        held.grow(amount)?;
+        Ok(held)
+    }
+
+    /// Value of the setting that defines the limit.
+    fn value(&self, limit: Limit) -> u64 {
+        let limits = &self.config.limits;
+        match limit {
+            Limit::Requests => limits.concurrent_requests as u64,
+            Limit::Streams => limits.open_streams as u64,
+            Limit::Connections => limits.connections,
+            Limit::RequestBytes => limits.request_bytes,
+            // The registry counts the stored files. Each node counts the files that are still arriving.
+            Limit::UploadedBytes => self.config.batches.upload_bytes,
+            // The registry counts the others.
+            _ => u64::MAX,
+        }
+    }
+
+    fn check(&self, limit: Limit, taken: &Taken, amount: u64) -> Result<(), ServiceError> {
+        let value = self.value(limit);
+        let share = match &self.user {
+            Some(_) => user_share(value, self.config.limits.user_share.into()),
+            None => value,
+        };
+        if limit == Limit::RequestBytes && amount > share {
+            let message = format!(
+                "the request has {amount} bytes, at most {share} are allowed ({})",
+                limit.setting()
+            );
+            return Err(ServiceError::new(ErrorCode::BodyTooLarge, message));
+        }
+        let own = self.user.as_ref().and_then(|user| taken.by_user.get(user));
+        if share < value && own.map_or(0, |own| *own).saturating_add(amount) > share {
+            return Err(ServiceError::share_reached(limit, value, share));
+        }
+        let reserve = if self.is_admin {
+            admin_reserve(value)
+        } else {
+            0
+        };
+        if taken.total.saturating_add(amount) > value.saturating_add(reserve) {
+            return Err(ServiceError::limit_reached(limit, value));
+        }
+        Ok(())
+    }
+}
+
+impl Held {
+    /// Takes `amount` more.
+    ///
+    /// # Errors
+    /// When the limit is reached, or the caller's share of it. Then nothing more is taken.
+    pub fn grow(&self, amount: u64) -> Result<(), ServiceError> {
+        let holder = &self.holder;
+        let mut shares = holder.shares.0.lock();
+        let taken = shares.entry(self.limit).or_default();
+        holder.check(self.limit, taken, amount)?;
+        taken.total = taken.total.saturating_add(amount);
+        if let Some(user) = &holder.user {
+            let own = taken.by_user.entry(user.clone()).or_default();
+            *own = own.saturating_add(amount);
+        }
+        self.amount.fetch_add(amount, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns the same bytes. This part of the limit stays held until the bytes and all their slices are dropped.
+    pub fn until_dropped(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(HeldBytes { bytes, _held: self })
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        let amount = *self.amount.get_mut();
+        let mut shares = self.holder.shares.0.lock();
+        let taken = shares.entry(self.limit).or_default();
+        taken.total = taken.total.saturating_sub(amount);
+        if let Some(user) = &self.holder.user
+            && let Some(own) = taken.by_user.get_mut(user)
+        {
+            *own = own.saturating_sub(amount);
+            if *own == 0 {
+                taken.by_user.remove(user);
+            }
+        }
+    }
+}
+
+struct HeldBytes {
+    bytes: Bytes,
+    _held: Held,
+}
+
+impl AsRef<[u8]> for HeldBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Callers of a node that allows ten requests and 1,000 bytes, half of both for one user.
+    fn node() -> impl Fn(Option<&str>) -> Holder {
+        let mut config = Config::default();
+        config.limits.concurrent_requests = 10;
+        config.limits.request_bytes = 1_000;
+        let (shares, config) = (Shares::default(), Arc::new(config));
+        move |user| Holder {
+            shares: shares.clone(),
+            config: Arc::clone(&config),
+            user: user.map(|user| user.parse().unwrap()),
+            is_admin: user == Some("root"),
+        }
+    }
+
+    fn take(holder: &Holder, count: usize) -> Vec<Held> {
+        let each = (0..count).map(|_| holder.hold(Limit::Requests, 1).unwrap());
+        each.collect()
+    }
+
+    fn refusal(holder: &Holder) -> ErrorCode {
+        holder.hold(Limit::Requests, 1).unwrap_err().code
+    }
+
+    #[test]
+    fn one_user_leaves_room_for_others_and_administrators_have_a_reserve() {
+        let caller = node();
+        let of_ann = take(&caller(Some("ann")), 5);
+        assert_eq!(refusal(&caller(Some("ann"))), ErrorCode::ShareReached);
+        let _of_bob = take(&caller(Some("bob")), 5);
+        assert_eq!(refusal(&caller(Some("cleo"))), ErrorCode::TooManyRequests);
+        let _of_root = take(&caller(Some("root")), 1);
+        assert_eq!(refusal(&caller(Some("root"))), ErrorCode::TooManyRequests);
+        drop(of_ann);
+        take(&caller(Some("cleo")), 4);
+        assert_eq!(caller(None).shares.0.lock()[&Limit::Requests].total, 6);
+    }
+
+    #[test]
+    fn without_a_user_only_the_whole_limit_counts() {
+        let anonymous = node()(None);
+        let all = take(&anonymous, 10);
+        assert_eq!(refusal(&anonymous), ErrorCode::TooManyRequests);
+        drop(all);
+        take(&anonymous, 10);
+    }
+
+    #[test]
+    fn a_refusal_says_which_share_of_what_and_when_to_come_again() {
+        let ann = node()(Some("ann"));
+        let _all = take(&ann, 5);
+        let refusal = ann.hold(Limit::Requests, 1).unwrap_err();
+        let seconds = refusal.retry_after_seconds.unwrap();
+        assert!((10..=20).contains(&seconds), "{seconds}");
+        assert_eq!(
+            refusal.message,
+            format!(
+                "you have reached your share of libra.limits.concurrent-requests: 5 of 10; try again in {seconds} s"
+            )
+        );
+    }
+
+    #[test]
+    fn bytes_count_until_their_last_slice_is_dropped() {
+        let ann = node()(Some("ann"));
+        let hold = |bytes| ann.hold(Limit::RequestBytes, bytes);
+        let held = hold(300).unwrap();
+        held.grow(100).unwrap();
+        let refused = held.grow(200).unwrap_err();
+        assert_eq!(refused.code, ErrorCode::ShareReached);
+        let bytes = held.until_dropped(Bytes::from_static(b"plan"));
+        let slice = bytes.slice(1..2);
+        drop(bytes);
+        assert_eq!(hold(101).unwrap_err().code, ErrorCode::ShareReached);
+        drop(slice);
+        assert!(hold(500).is_ok());
+        assert_eq!(hold(501).unwrap_err().code, ErrorCode::BodyTooLarge);
+    }
+}

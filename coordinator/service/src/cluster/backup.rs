@@ -1,0 +1,243 @@
+//! Creates backups. A backup is a stream of bytes with the history of ended statements, and with the registry as it
+//! was at one moment.
+//!
+//! [`libra_proto::backup`] defines the file format.
+//!
+//! **Invariant:** a backup has the registry at exactly one log index, which was reached after the call arrived. So the
+//! backup contains every change that was acknowledged before the call.
+
+use bytes::Bytes;
+use futures::Stream;
+use libra_proto::admin::{BackupDone, BackupHeader, BackupRequest, backup_response};
+use libra_proto::backup::Writer;
+use libra_proto::peer::ReadHistoryResponse;
+use libra_proto::registry::snapshot_record::Entity;
+use libra_proto::registry::{BatchRecord, SnapshotRecord, UsageDay};
+use libra_proto::types::{BatchId, JobId};
+use libra_raft::registry::Registry;
+use libra_storage::history::{History, HistoryError, decode};
+use prost::Message;
+use tokio::runtime;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::{Caller, ErrorCode, Service, ServiceError};
+
+/// Maximum size of the data in one message to the client. By default, clients accept messages of up to 4 MiB.
+const MAX_MESSAGE_BYTES: usize = 256 << 10;
+/// Maximum number of messages that wait until the client reads them.
+const MAX_WAITING_MESSAGES: usize = 4;
+
+/// Channel to the client's response stream.
+type PartSender = mpsc::Sender<Result<backup_response::Part, ServiceError>>;
+
+impl Service {
+    /// Streams the current registry and the history as the parts of a backup file. The last part is `Done`.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn backup(
+        &self,
+        caller: &Caller,
+        request: BackupRequest,
+    ) -> Result<
+        impl Stream<Item = Result<backup_response::Part, ServiceError>> + Send + use<>,
+        ServiceError,
+    > {
+        caller.may_administer()?;
+        self.catch_up(caller).await?;
+        // Cloning the registry is cheap: only its maps are copied, and they point to the same records.
+        let registry = self.view(Registry::clone);
+        let info = BackupHeader {
+            cluster_name: self.inner.options.cluster_name.clone(),
+            applied_index: registry.applied_index(),
+            applied_term: registry.applied_term(),
+            feature_level: registry.feature_level(),
+            taken_at_ms: self.now_ms(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            node_id: self.inner.options.node_id.0,
+        };
+        tracing::info!(index = info.applied_index, "backup requested");
+        self.audit_action(caller, "backup", []);
+        let (parts, receiver) = mpsc::channel(MAX_WAITING_MESSAGES);
+        let (caller, runtime) = (caller.clone(), runtime::Handle::current());
+        let history = self.inner.registry.history.clone();
+        tokio::task::spawn_blocking(move || {
+            let outgoing = Outgoing {
+                caller,
+                runtime,
+                parts,
+            };
+            if let Err(StreamEnded) = write(&registry, &history, info, request, &outgoing) {
+                tracing::warn!("a backup was not completed");
+            }
+        });
+        Ok(ReceiverStream::new(receiver))
+    }
+}
+
+/// The stream has ended early: the client has left, or has received an error.
+struct StreamEnded;
+
+/// The response stream of one backup.
+struct Outgoing {
+    caller: Caller,
+    runtime: runtime::Handle,
+    parts: PartSender,
+}
+
+impl Outgoing {
+    /// Sends a part to the client. If too many parts are unread, waits for the client, but not past the call's
+    /// deadline.
+    fn send(&self, part: backup_response::Part) -> Result<(), StreamEnded> {
+        let sent = timeout(self.caller.time_left(), self.parts.send(Ok(part)));
+        match self.runtime.block_on(sent) {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => Err(StreamEnded),
+            Err(_elapsed) => {
+                let message = "the call timed out before the backup was complete";
+                let late = ServiceError::new(ErrorCode::DeadlineExceeded, message);
+                // If the channel is full, the error is lost. The client then notices that `Done` is missing.
+                let _ = self.parts.try_send(Err(late));
+                Err(StreamEnded)
+            }
+        }
+    }
+
+    /// Ends the stream with an error.
+    fn fail(&self, error: &HistoryError) -> StreamEnded {
+        let _ = self.parts.try_send(Err(ServiceError::internal(error)));
+        StreamEnded
+    }
+
+    fn send_bytes(&self, buffer: &mut Vec<u8>) -> Result<(), StreamEnded> {
+        if buffer.is_empty() {
+            return Ok(());
+        }
+        let mut data = Bytes::from(std::mem::take(buffer));
+        while !data.is_empty() {
+            let piece = data.split_to(data.len().min(MAX_MESSAGE_BYTES));
+            self.send(backup_response::Part::Data(piece))?;
+        }
+        Ok(())
+    }
+}
+
+fn write(
+    registry: &Registry,
+    history: &History,
+    info: BackupHeader,
+    request: BackupRequest,
+    outgoing: &Outgoing,
+) -> Result<(), StreamEnded> {
+    outgoing.send(backup_response::Part::Info(info.clone()))?;
+    let mut writer = Writer::default();
+    let mut done = BackupDone::default();
+    let mut state = Xxh3::new();
+    let mut buffer = writer.begin(info);
+    for mut record in registry.snapshot() {
+        state.update(&record.encode_length_delimited_to_vec());
+        if let Some(Entity::Application(application)) = &mut record.entity {
+            // The driver and its token are left out, because they belong to this cluster only.
+            (application.launch, application.driver) = (None, None);
+        }
+        let is_left_out = request.without_tokens && matches!(record.entity, Some(Entity::Token(_)));
+        if is_left_out || !count(&record, &mut done) {
+            continue;
+        }
+        buffer.extend(writer.record(&record));
+        if buffer.len() >= MAX_MESSAGE_BYTES {
+            outgoing.send_bytes(&mut buffer)?;
+        }
+    }
+    let runtime = &outgoing.runtime;
+    let mut past = runtime
+        .block_on(history.all())
+        .map_err(|error| outgoing.fail(&error))?;
+    loop {
+        let entries = runtime.block_on(past.next());
+        let entries = entries.map_err(|error| outgoing.fail(&error))?;
+        if entries.is_empty() {
+            break;
+        }
+        for entry in entries {
+            let entity = entity_of(entry).map_err(|error| outgoing.fail(&error))?;
+            let is_in_registry = match &entity {
+                Entity::Past(past) => registry.statement(JobId(past.job)).is_some(),
+                Entity::PastBatch(past) => registry.batch(BatchId(past.batch)).is_some(),
+                _ => false,
+            };
+            if is_in_registry {
+                continue;
+            }
+            let entity = Some(entity);
+            let record = SnapshotRecord { entity };
+            count(&record, &mut done);
+            buffer.extend(writer.record(&record));
+        }
+        outgoing.send_bytes(&mut buffer)?;
+    }
+    buffer.extend(writer.end(state.digest()));
+    outgoing.send_bytes(&mut buffer)?;
+    done.bytes = writer.bytes();
+    done.records = writer.records();
+    outgoing.send(backup_response::Part::Done(done))
+}
+
+fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {
+    if !entry.usage_day.is_empty() {
+        Ok(Entity::UsageDay(UsageDay::decode(entry.usage_day)?))
+    } else if !entry.batch.is_empty() {
+        Ok(Entity::PastBatch(BatchRecord::decode(entry.batch)?))
+    } else {
+        decode(&entry.statement).map(Entity::Past)
+    }
+}
+
+/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, endpoints and the
+/// stored answers to recent requests are left out, because they belong to this cluster only. The state of Spark
+/// sessions is left out, because it can contain secrets, and a restored session begins with a new Spark session.
+/// Uploaded files are left out, because their contents are not in the registry.
+fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
+    match &record.entity {
+        Some(
+            Entity::Header(_)
+            | Entity::Cleanup(_)
+            | Entity::PastKey(_)
+            | Entity::UsageDay(_)
+            | Entity::Grant(_)
+            | Entity::User(_)
+            | Entity::Batch(_)
+            | Entity::PastBatch(_),
+        ) => true,
+        Some(Entity::Application(application)) => !application.session_id.is_empty(),
+        Some(Entity::Pool(_)) => {
+            done.pools += 1;
+            true
+        }
+        Some(Entity::Token(_)) => {
+            done.tokens += 1;
+            true
+        }
+        Some(Entity::Session(_)) => {
+            done.sessions += 1;
+            true
+        }
+        Some(Entity::Statement(_) | Entity::Past(_)) => {
+            done.statements += 1;
+            true
+        }
+        Some(
+            Entity::Node(_)
+            | Entity::Endpoint(_)
+            | Entity::Request(_)
+            | Entity::Staged(_)
+            | Entity::SessionState(_)
+            | Entity::File(_)
+            | Entity::Content(_),
+        )
+        | None => false,
+    }
+}

@@ -1,0 +1,314 @@
+//! Reports the state of this node to operators.
+//!
+//! **Invariant:** the report waits for nothing except a leader, and only briefly. So a node in trouble can still send
+//! its report.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::clock::now_ms;
+use libra_actors::session::Plugin;
+use libra_config::{Address, Config, DeployMode, Key};
+use libra_proto::admin::{
+    Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
+    LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
+};
+use libra_proto::registry::DefaultSession;
+use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
+use libra_raft::{DiskPolicy, Formation, Role, Status};
+use tokio::time::Instant;
+
+use crate::cluster::listeners;
+use crate::cluster::nodes::millis;
+use crate::{Caller, Service, ServiceError, SettingView};
+
+/// The report waits at most this long for a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Service {
+    /// The state of this node, for operators.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer.
+    pub async fn diagnose(&self, caller: &Caller) -> Result<DiagnoseResponse, ServiceError> {
+        caller.may_observe()?;
+        let brief = Caller::anonymous(Instant::now() + LEADER_TIMEOUT.min(caller.time_left()));
+        let ready = self.ready(&brief).await;
+        let (status, process) = (
+            self.inner.registry.handle.status(),
+            &self.inner.options.process,
+        );
+        let version = |registry: &Registry| registry.settings().map_or(0, |it| it.version);
+        Ok(DiagnoseResponse {
+            node_id: status.node_id.0,
+            build: Some(build()),
+            started_at_ms: self.inner.started_at_ms,
+            boot_id: process.identity.boot_id(),
+            disk: Some(self.disk(&status)),
+            fsync: Some(self.fsync(&status)),
+            lease: Some(self.lease()),
+            endpoints: self.diagnosed_endpoints(),
+            settings: self.compared_settings(),
+            unchosen_settings: self.view(unchosen_settings),
+            settings_version: self.view(version),
+            components: self.components(),
+            ready: ready.is_ok(),
+            not_ready_reason: ready.err().unwrap_or_default().to_owned(),
+            metastore: self
+                .own_config()
+                .spark
+                .catalog
+                .metastore
+                .clone()
+                .unwrap_or_default(),
+            raft: Some(raft(status)),
+            // Read last, so that this is the time of the response.
+            wall_clock_ms: now_ms(),
+        })
+    }
+
+    fn disk(&self, status: &Status) -> DiskDiagnosis {
+        let stat = rustix::fs::statvfs(&self.own_config().node.data_dir);
+        let (total_bytes, free_bytes) = stat.map_or((0, status.disk_free_bytes), |stat| {
+            (
+                stat.f_blocks.saturating_mul(stat.f_frsize),
+                stat.f_bavail.saturating_mul(stat.f_frsize),
+            )
+        });
+        DiskDiagnosis {
+            data_dir: self.own_config().node.data_dir.display().to_string(),
+            total_bytes,
+            free_bytes,
+            min_free_bytes: DiskPolicy::default().min_free_bytes,
+            full: status.disk_full,
+            readers: self.readers(),
+        }
+    }
+
+    /// Returns the Spark servers on this machine that run as the same OS user as this node. SQL statements on these
+    /// servers can read the node's data directory.
+    fn readers(&self) -> Vec<String> {
+        if !self.requires_authentication() {
+            return Vec::new();
+        }
+        let own_ports = listeners::own_ports();
+        let is_reader = |name: &String| {
+            let address = name.strip_prefix("sc://");
+            let address = address.and_then(|it| it.parse::<Address>().ok());
+            let mut addresses = self.own_config().node.listen.values();
+            address.is_some_and(|it| {
+                let is_here = it.is_loopback() || addresses.any(|node| node.host() == it.host());
+                is_here && own_ports.contains(&it.port())
+            })
+        };
+        let mut readers = self.inner.options.endpoints.names();
+        readers.retain(is_reader);
+        let launch = &self.own_config().spark.launch;
+        if self.own_config().launches() && launch.deploy_mode() == DeployMode::Client {
+            readers.extend(launch.master.clone());
+        }
+        readers
+    }
+
+    fn fsync(&self, status: &Status) -> FsyncDiagnosis {
+        let total = status.syncs;
+        let newest = self.inner.registry.handle.sync_times().newest;
+        newest.map_or(
+            FsyncDiagnosis {
+                total,
+                ..FsyncDiagnosis::default()
+            },
+            |newest| FsyncDiagnosis {
+                samples: newest.samples as u64,
+                p50_us: micros(newest.p50),
+                p99_us: micros(newest.p99),
+                max_us: micros(newest.max),
+                total,
+            },
+        )
+    }
+
+    fn lease(&self) -> LeaseDiagnosis {
+        let watch = self.inner.options.watch.as_ref();
+        let lease = watch.and_then(|watch| watch.lease());
+        let cluster = &self.own_config().cluster;
+        LeaseDiagnosis {
+            // A cluster of one node needs no lease.
+            needed: !cluster.peers.is_empty(),
+            held: lease.as_ref().is_some_and(|lease| lease.held),
+            left_ms: lease.map_or(0, |lease| millis(lease.left)),
+            length_ms: millis(cluster.lease),
+        }
+    }
+
+    fn diagnosed_endpoints(&self) -> Vec<EndpointDiagnosis> {
+        let options = &self.inner.options;
+        let diagnose = |name: String| {
+            let plugin = options.process.plugins.of(&name);
+            let state = match &plugin {
+                Some(Plugin {
+                    is_loaded: true, ..
+                }) => PluginState::Loaded,
+                Some(_) => PluginState::Missing,
+                None => PluginState::Unknown,
+            };
+            let pools_without_read_limit = if state == PluginState::Missing {
+                self.view(pools_with_read_limit)
+            } else {
+                Vec::new()
+            };
+            let defect = options.endpoints.defect(&name);
+            EndpointDiagnosis {
+                cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
+                problem: defect.map(|it| it.problem).unwrap_or_default(),
+                pools_without_read_limit,
+                lacks_token: self.lacks_token(&name),
+                reachable: self.shown_endpoint(&name).reachable,
+                pool_interceptor: state.into(),
+                reads_stale_files: plugin.as_ref().is_some_and(|it| it.reads_stale_files),
+                loses_concurrent_writes: plugin
+                    .as_ref()
+                    .is_some_and(|it| it.loses_concurrent_writes),
+                task_reaper: plugin
+                    .as_ref()
+                    .map_or(TaskReaper::Unspecified, |it| it.task_reaper)
+                    .into(),
+                metastore: plugin.map(|it| it.metastore),
+                ..self.view(|registry| registry_facts(registry, &name))
+            }
+        };
+        options
+            .endpoints
+            .names()
+            .into_iter()
+            .map(diagnose)
+            .collect()
+    }
+
+    /// Whether users on other machines might bypass the rights on tables by calling this endpoint directly.
+    fn lacks_token(&self, name: &str) -> bool {
+        let address = name.strip_prefix("sc://");
+        let address = address.and_then(|it| it.parse::<Address>().ok());
+        let endpoint = self.inner.options.endpoints.find(name);
+        self.rights_are_on()
+            && address.is_some_and(|it| !it.is_loopback())
+            && endpoint.is_ok_and(|it| !it.has_token())
+    }
+
+    /// Compares the settings that are in force in the cluster with those in this node's configuration file.
+    fn compared_settings(&self) -> Vec<SettingDiagnosis> {
+        let is_seeded = self.view(|registry| registry.settings().is_some());
+        let compared = |setting: SettingView| SettingDiagnosis {
+            differs: is_seeded && setting.differs_from_file(),
+            key: Key::find(&setting.name).map_or(setting.name, |key| key.path.to_owned()),
+            in_force: if is_seeded {
+                setting.value
+            } else {
+                String::new()
+            },
+            configured: setting.file,
+        };
+        let settings = self.settings_here().into_iter();
+        settings.map(compared).collect()
+    }
+
+    fn own_config(&self) -> &Config {
+        self.effective_config().own()
+    }
+
+    fn components(&self) -> Vec<ComponentDiagnosis> {
+        let components = self.health().components.into_iter();
+        components
+            .map(|(name, health)| ComponentDiagnosis {
+                name: name.to_owned(),
+                up: health.up,
+                details: health
+                    .details
+                    .into_iter()
+                    .map(|(key, value)| (key, value.to_string()))
+                    .collect(),
+            })
+            .collect()
+    }
+}
+
+/// Keys of the settings that still behave as before an upgrade.
+fn unchosen_settings(registry: &Registry) -> Vec<String> {
+    let is_unchosen = registry.has_shared_session()
+        && registry.feature_level() >= DEFAULT_SESSION_LEVEL
+        && registry.default_session() == DefaultSession::Unspecified;
+    Vec::from_iter(is_unchosen.then(|| "libra.session.default".to_owned()))
+}
+
+fn build() -> Build {
+    Build {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        feature_level: FEATURE_LEVEL,
+        platform: format!("{}-{}", std::env::consts::OS, std::env::consts::ARCH),
+        for_tests: cfg!(feature = "failpoints"),
+    }
+}
+
+fn raft(status: Status) -> RaftDiagnosis {
+    RaftDiagnosis {
+        role: role(status.role).to_owned(),
+        leader: status.leader.map_or(0, |leader| leader.0),
+        term: status.term,
+        last_log_index: status.last_log_index,
+        durable_index: status.durable_index,
+        applied_index: status.applied_index,
+        snapshot_index: status.snapshot_index,
+        purged_index: status.purged_index,
+        log_bytes: status.log_bytes,
+        formation: formation(status.formation),
+        failure: status.failure.unwrap_or_default(),
+        store_uuid: status.store_uuid,
+    }
+}
+
+fn role(role: Role) -> &'static str {
+    match role {
+        Role::Learner => "learner",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+        Role::Stopped => "stopped",
+    }
+}
+
+fn formation(formation: Formation) -> String {
+    match formation {
+        Formation::Waiting { reason } => format!("waiting: {reason}"),
+        Formation::Member => "member".to_owned(),
+        Formation::Refused { reason } => format!("refused: {reason}"),
+        Formation::Removed => "removed".to_owned(),
+    }
+}
+
+/// The pools that limit how many bytes each statement may read.
+fn pools_with_read_limit(registry: &Registry) -> Vec<String> {
+    let limited = registry.pools().filter(|pool| pool.max_read_bytes != 0);
+    limited.map(|pool| pool.name.clone()).collect()
+}
+
+/// Returns what the registry knows about an endpoint. The other fields stay empty.
+fn registry_facts(registry: &Registry, name: &str) -> EndpointDiagnosis {
+    let live: Vec<_> = registry.live_sessions_at(name).collect();
+    let incarnations = live
+        .iter()
+        .filter_map(|session| session.incarnation.as_ref());
+    let versions: BTreeSet<&String> = incarnations.clone().map(|i| &i.spark_version).collect();
+    let newest = incarnations.max_by_key(|incarnation| incarnation.opened_at_ms);
+    EndpointDiagnosis {
+        name: name.to_owned(),
+        spark_versions: versions.into_iter().cloned().collect(),
+        sessions: live.len() as u64,
+        running: registry.demand(name).taken.into(),
+        remembers_operations: newest.map(|incarnation| incarnation.remembers_operations),
+        ..EndpointDiagnosis::default()
+    }
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,168 @@
+//! Streams the events of the cluster to readers. Each reader chooses the position after which its stream starts.
+//!
+//! **Invariant:** a node buffers no events for a single reader. Each reader takes them, at its own speed, from the
+//! events that the node keeps for all. If events are deleted before a reader has received them, the reader's stream
+//! ends with an error.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_proto::events::{Event, EventKind, Position};
+use libra_proto::secrets;
+use libra_raft::{Events, EventsError};
+use tokio::time::{Instant, sleep_until};
+
+use crate::{Caller, ErrorCode, Held, Limit, Service, ServiceError};
+
+/// Maximum number of events that a reader takes from the log in one step.
+const PAGE_SIZE: usize = 256;
+/// Time without an event after which the reader receives a heartbeat.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The events that a reader wants, and the start position.
+#[derive(Debug, Clone, Default)]
+pub struct EventFilter {
+    /// Position of the last event that the reader has; `None` = new events only.
+    pub after: Option<Position>,
+    /// True if the stream starts with the oldest event that the node keeps. Ignored if `after` is set.
+    pub oldest: bool,
+    /// Only events of these kinds. Empty = all kinds except `StatementAccepted` and `StatementStarted`, which are
+    /// frequent.
+    pub kinds: Vec<EventKind>,
+    /// Only events of this session.
+    pub session: Option<String>,
+}
+
+impl Service {
+    /// Streams the events of the cluster that match the filter.
+    ///
+    /// # Errors
+    /// When the position in the filter is not valid, too many event streams are open on this node, or there is no
+    /// leader.
+    pub async fn watch_events(
+        &self,
+        caller: &Caller,
+        filter: EventFilter,
+    ) -> Result<EventReader, ServiceError> {
+        caller.may_observe()?;
+        let held = self.holder(caller.identity()).hold(Limit::Streams, 1)?;
+        self.catch_up(caller).await?;
+        let events = self.inner.registry.handle.events();
+        let position = match filter.after {
+            Some(position) => position,
+            None if filter.oldest => events.oldest(),
+            None => events.newest(),
+        };
+        // Reads one event, so that an invalid position is an error of this call, not of the stream.
+        let expired = |error| read_error(error, ErrorCode::EventsExpired);
+        events.after(position, 1).map_err(expired)?;
+        Ok(EventReader {
+            service: self.clone(),
+            events,
+            position,
+            filter,
+            unread: VecDeque::new(),
+            heartbeat_at: Instant::now() + HEARTBEAT_INTERVAL,
+            has_ended: false,
+            _held: held,
+        })
+    }
+}
+
+/// A stream of events for one reader.
+pub struct EventReader {
+    service: Service,
+    events: Events,
+    /// All events up to this position were read from `events`. Some of them may still be in `unread`.
+    position: Position,
+    filter: EventFilter,
+    unread: VecDeque<Arc<Event>>,
+    heartbeat_at: Instant,
+    /// True once the stream has ended with an error.
+    has_ended: bool,
+    _held: Held,
+}
+
+impl EventReader {
+    /// Waits for the next event, and returns the event and its position. After 15 s without an event, returns only the
+    /// position, as a heartbeat. After an error, always returns `None`.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub async fn next(&mut self) -> Option<Result<(Position, Option<Event>), ServiceError>> {
+        loop {
+            if self.has_ended {
+                return None;
+            }
+            if let Some(event) = self.unread.pop_front() {
+                self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+                let position = event.position.unwrap_or_default();
+                let event = secrets::redact_event(&event).into_owned();
+                return Some(Ok((position, Some(event))));
+            }
+            match self.events.after(self.position, PAGE_SIZE) {
+                Ok(page) if page.reached != self.position => {
+                    self.position = page.reached;
+                    let wanted = page
+                        .events
+                        .into_iter()
+                        .filter(|event| self.is_wanted(event));
+                    let wanted: Vec<_> = wanted.collect();
+                    self.unread.extend(wanted);
+                    continue;
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    self.has_ended = true;
+                    return Some(Err(read_error(error, ErrorCode::ReaderTooSlow)));
+                }
+            }
+            tokio::select! {
+                () = self.events.wait_beyond(self.position) => {}
+                () = sleep_until(self.heartbeat_at) => {
+                    self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+                    return Some(Ok((self.position, None)));
+                }
+                () = self.service.drained() => {
+                    let message =
+                        "this node is shutting down: continue on another node, after the last \
+                         position";
+                    self.has_ended = true;
+                    return Some(Err(ServiceError::new(ErrorCode::Draining, message)));
+                }
+            }
+        }
+    }
+
+    fn is_wanted(&self, event: &Event) -> bool {
+        let Some(kind) = &event.kind else {
+            return false;
+        };
+        let number = kind.kind();
+        let is_frequent = matches!(
+            number,
+            EventKind::StatementAccepted | EventKind::StatementStarted
+        );
+        let wanted = &self.filter.kinds;
+        let session = self.filter.session.as_deref();
+        (if wanted.is_empty() {
+            !is_frequent
+        } else {
+            wanted.contains(&number)
+        }) && (session.is_none() || kind.session_id() == session)
+    }
+}
+
+/// Converts an error of reading events into the error for the client. `code` is used if the events were deleted.
+fn read_error(error: EventsError, code: ErrorCode) -> ServiceError {
+    match error {
+        EventsError::Expired { oldest } => ServiceError::new(code, error.to_string())
+            .with("oldest_index", oldest.index)
+            .with("oldest_ordinal", oldest.ordinal),
+        EventsError::Ahead { applied } => {
+            ServiceError::new(ErrorCode::EventsAhead, error.to_string())
+                .with("applied_index", applied)
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Use cases of operators: nodes, health, settings, events and backups.
+
+pub(crate) mod backup;
+pub(crate) mod diagnosis;
+pub(crate) mod events;
+pub(crate) mod health;
+pub(crate) mod listeners;
+pub(crate) mod members;
+pub(crate) mod node_identity;
+pub(crate) mod nodes;
+pub(crate) mod overview;
+pub(crate) mod restore;
+pub(crate) mod settings;
+#[cfg(test)]
+mod settings_tests;

@@ -1,0 +1,158 @@
+//! Converts refusals of the registry into errors for clients.
+
+use libra_proto::registry::{Rejection, RejectionCode};
+
+use crate::{Allowed, ErrorCode, Limit, ServiceError};
+
+/// Converts a refusal of the registry into the error for the client.
+pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
+    let subject = rejection.subject.clone();
+    let limit = |limit: Limit| match rejection.share {
+        0 => ServiceError::limit_reached(limit, rejection.limit),
+        share => ServiceError::share_reached(limit, rejection.limit, share),
+    };
+    match rejection.code() {
+        RejectionCode::UnknownSession => ServiceError::unknown_session(subject),
+        RejectionCode::SessionFailed => {
+            let message = format!("session `{subject}` has failed: see its field `error`");
+            ServiceError::new(ErrorCode::SessionFailed, message)
+        }
+        RejectionCode::ModeShared => ServiceError::mode_shared(),
+        RejectionCode::TooManySessions => limit(Limit::Sessions),
+        RejectionCode::TooManyClientSessions => limit(Limit::ClientSessions),
+        RejectionCode::TooManyStreamingQueries => limit(Limit::StreamingQueries),
+        RejectionCode::QueueFull => limit(Limit::Queued),
+        RejectionCode::QueuedBytes => limit(Limit::QueuedBytes),
+        RejectionCode::ActivePerSession => limit(Limit::ActivePerSession),
+        RejectionCode::ActivePerUser => limit(Limit::ActivePerUser),
+        RejectionCode::UnknownPool if rejection.allowed.is_empty() => {
+            ServiceError::unknown_pool(&subject)
+        }
+        RejectionCode::UnknownPool => {
+            let allowed = Allowed::OneOf(rejection.allowed.clone());
+            ServiceError::invalid("pool", subject, allowed)
+        }
+        RejectionCode::TooManyFileBytes => limit(Limit::UploadedBytes),
+        RejectionCode::UnknownBatch => ServiceError::unknown_batch(subject),
+        RejectionCode::UnknownFile => {
+            let allowed = "the name of a file that you have uploaded";
+            ServiceError::invalid("file", subject, allowed)
+        }
+        RejectionCode::UnknownJob => ServiceError::unknown_statement(subject, None),
+        RejectionCode::IdempotencyMismatch => {
+            let key = subject.rsplit('\n').next().unwrap_or_default();
+            let message = format!(
+                "the Idempotency-Key `{key}` was used before on this path with another body"
+            );
+            ServiceError::new(ErrorCode::IdempotencyMismatch, message)
+        }
+        // No node is up. Like a missing leader, this is temporary, so clients get the same error.
+        RejectionCode::NoNode => ServiceError::no_leader(false),
+        RejectionCode::UnknownNode => {
+            let message = format!("node {subject} is not registered");
+            ServiceError::new(ErrorCode::NodeNotFound, message).with("node_id", subject)
+        }
+        RejectionCode::EndpointUnreachable => {
+            let message = format!("node {subject} cannot reach the session's endpoint");
+            ServiceError::new(ErrorCode::EndpointUnreachable, message).with("node_id", subject)
+        }
+        RejectionCode::StaleEpoch => {
+            let message = format!("session `{subject}` is in epoch {}", rejection.limit);
+            ServiceError::new(ErrorCode::StaleEpoch, message)
+                .with("session_id", subject)
+                .with("epoch", rejection.limit)
+        }
+        RejectionCode::NotFresh => {
+            let message = format!(
+                "a backup can only be restored into a new cluster, but this one has `{subject}`"
+            );
+            ServiceError::new(ErrorCode::NotFresh, message).with("found", subject)
+        }
+        RejectionCode::BadBackup => {
+            let message = match rejection.limit {
+                0 => format!("the backup's records are incomplete or inconsistent: {subject}"),
+                limit => format!("the backup is too large to restore: at most {limit} bytes"),
+            };
+            ServiceError::new(ErrorCode::MalformedBackup, message)
+        }
+        RejectionCode::FeatureLevel => {
+            let (needed, present) = (subject, rejection.limit);
+            let message = format!("feature level {needed} is needed, this cluster has {present}");
+            ServiceError::new(ErrorCode::FeatureLevel, message).with("level", present)
+        }
+        RejectionCode::UnknownEndpoint => {
+            let message = format!("there is no endpoint `{subject}` that takes sessions");
+            ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", subject)
+        }
+        RejectionCode::EndpointInUse => {
+            let message = format!(
+                "endpoint `{subject}` has live sessions, or still runs their statements: {}",
+                rejection.limit
+            );
+            ServiceError::new(ErrorCode::EndpointInUse, message).with("endpoint", subject)
+        }
+        RejectionCode::LastEndpoint => {
+            let message = format!("`{subject}` is the only endpoint: add another one first");
+            ServiceError::new(ErrorCode::LastEndpoint, message).with("endpoint", subject)
+        }
+        code => match same_name(code) {
+            Some(code) => {
+                let message = format!("{}: `{subject}`", code.kind().title);
+                ServiceError::new(code, message)
+            }
+            None => unexpected(rejection),
+        },
+    }
+}
+
+/// Finds the error code with the same name as the refusal. `None` for refusals that no client can cause.
+fn same_name(refusal: RejectionCode) -> Option<ErrorCode> {
+    let name = refusal.as_str_name().trim_start_matches("REJECTION_CODE_");
+    let name = name.to_ascii_lowercase().replace('_', "-");
+    let mut codes = ErrorCode::ALL.iter().copied();
+    codes.find(|code| code.kind().name == name)
+}
+
+fn unexpected(rejection: &Rejection) -> ServiceError {
+    ServiceError::internal(format!(
+        "the registry refused {:?} of `{}`",
+        rejection.code(),
+        rejection.subject
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_that_users_can_meet_has_an_error_code() {
+        let internal = [
+            RejectionCode::Unspecified,
+            RejectionCode::AlreadyEnded,
+            RejectionCode::IllegalTransition,
+            RejectionCode::SettingsVersion,
+            RejectionCode::NotIdle,
+            RejectionCode::Malformed,
+            RejectionCode::StaleTerm,
+            RejectionCode::StaleBoot,
+            RejectionCode::StaleApplication,
+            RejectionCode::BatchHasDriver,
+            RejectionCode::TooManyBatches,
+            RejectionCode::DriverRefused,
+        ];
+        let codes = (0..).map_while(|number| RejectionCode::try_from(number).ok());
+        for code in codes {
+            let rejection = Rejection {
+                code: code.into(),
+                ..Rejection::default()
+            };
+            let is_internal = refused(&rejection).code == ErrorCode::Internal;
+            assert_eq!(
+                is_internal,
+                internal.contains(&code),
+                "{code:?}: see error_code.rs"
+            );
+        }
+    }
+}

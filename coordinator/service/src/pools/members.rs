@@ -1,0 +1,102 @@
+//! Who may use a pool, and whose default pool it is.
+//!
+//! The lists that `libra admin pools set` has stored for a pool take precedence over `libra.security.pools` and
+//! `libra.scheduler.default-pools` in the configuration file of the node.
+
+use libra_proto::registry::{Members, PoolRecord};
+
+use crate::{Caller, ErrorCode, PoolChange, Role, Service, ServiceError};
+
+impl Service {
+    /// Whether the caller may run statements in the pool.
+    pub fn may_use_pool(&self, caller: &Caller, pool: &str) -> bool {
+        self.check_pool(caller, pool).is_ok()
+    }
+
+    /// Checks that the caller may use the pool.
+    pub(crate) fn check_pool(&self, caller: &Caller, pool: &str) -> Result<(), ServiceError> {
+        let identity = caller.identity().filter(|it| it.role != Role::Admin);
+        let Some(identity) = identity else {
+            return Ok(());
+        };
+        let (user, groups) = (identity.user.as_str(), &identity.groups);
+        let by_cluster = self.view(|registry| {
+            let members = registry.pool(pool)?.open_to.as_ref()?;
+            Some(*members == Members::default() || members.include(user, groups))
+        });
+        let in_file = self.inner.options.config.security.pools.get(pool);
+        let by_file = || in_file.is_none_or(|members| members.include(user, groups));
+        if by_cluster.unwrap_or_else(by_file) {
+            return Ok(());
+        }
+        let message = format!("pool `{pool}` is not open to `{user}`");
+        Err(ServiceError::new(ErrorCode::Forbidden, message))
+    }
+
+    /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
+    /// pool that lists one of the user's groups.
+    pub fn default_pool(&self, caller: &Caller) -> String {
+        let (user, groups) = (caller.user().as_str(), caller.groups());
+        let in_file = self.inner.options.config.scheduler.default_pools.get(user);
+        self.view(|registry| {
+            let of = |is_member: &dyn Fn(&Members) -> bool| {
+                let mut pools = registry.pools();
+                let pool = pools.find(|pool| pool.default_for.as_ref().is_some_and(is_member));
+                pool.map(|pool| pool.name.clone())
+            };
+            // The configuration file is ignored for a pool whose list is stored in the registry.
+            let counts = |name: &&String| {
+                let pool = registry.pool(name);
+                pool.is_none_or(|pool| pool.default_for.is_none())
+            };
+            of(&|members| members.users.iter().any(|it| it == user))
+                .or_else(|| in_file.filter(counts).cloned())
+                .or_else(|| of(&|members| members.groups.iter().any(|it| groups.contains(it))))
+                .unwrap_or_else(|| "default".to_owned())
+        })
+    }
+
+    /// The pool with its members. A list of members that the registry lacks comes from this node's configuration file.
+    pub(crate) fn with_members(&self, pool: &PoolRecord) -> PoolRecord {
+        let config = &self.inner.options.config;
+        let open_to = || config.security.pools.get(&pool.name).cloned();
+        let default_for = || {
+            let pools = config.scheduler.default_pools.iter();
+            let users = pools.filter(|(_, name)| **name == pool.name);
+            Members {
+                users: users.map(|(user, _)| user.clone()).collect(),
+                groups: Vec::new(),
+            }
+        };
+        PoolRecord {
+            open_to: pool.open_to.clone().or_else(open_to),
+            default_for: Some(pool.default_for.clone().unwrap_or_else(default_for)),
+            ..pool.clone()
+        }
+    }
+
+    /// Replaces the lists of members that `change` contains.
+    pub(crate) fn change_members(&self, pool: &mut PoolRecord, change: &PoolChange) {
+        let present = self.with_members(pool);
+        if change.users.is_some() || change.groups.is_some() {
+            pool.open_to = Some(replaced(present.open_to, &change.users, &change.groups));
+        }
+        if change.default_for_users.is_some() || change.default_for_groups.is_some() {
+            let (users, groups) = (&change.default_for_users, &change.default_for_groups);
+            pool.default_for = Some(replaced(present.default_for, users, groups));
+        }
+    }
+}
+
+/// Returns the members after a change. If `users` or `groups` is `None`, that list stays as it is.
+fn replaced(
+    present: Option<Members>,
+    users: &Option<Vec<String>>,
+    groups: &Option<Vec<String>>,
+) -> Members {
+    let present = present.unwrap_or_default();
+    Members {
+        users: users.clone().unwrap_or(present.users),
+        groups: groups.clone().unwrap_or(present.groups),
+    }
+}

@@ -1,0 +1,78 @@
+//! Notifies clients that show lists, such as the web console, of changes that the client's user may see.
+
+use libra_proto::types::{Change, JobId};
+use libra_raft::{ChangeFeed, FeedEvent};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+
+use crate::{Caller, Service};
+
+/// Listens for changes that one caller can see.
+pub struct VisibleChanges {
+    service: Service,
+    caller: Caller,
+    feed: ChangeFeed,
+    live: Receiver<JobId>,
+}
+
+impl Service {
+    /// Starts to listen for changes that the caller can see.
+    pub fn changes(&self, caller: Caller) -> VisibleChanges {
+        VisibleChanges {
+            feed: self.inner.registry.handle.subscribe(),
+            live: self.inner.live.subscribe(),
+            service: self.clone(),
+            caller,
+        }
+    }
+}
+
+impl VisibleChanges {
+    /// Waits until something has changed since the last call. `None` when this node shuts down.
+    pub async fn next(&mut self) -> Option<()> {
+        loop {
+            let is_visible = tokio::select! {
+                event = self.feed.next() => match event {
+                    FeedEvent::Changes(changes, _) => changes.iter().any(|change| self.sees(change)),
+                    FeedEvent::Lagged => true,
+                    FeedEvent::Closed => return None,
+                },
+                job = self.live.recv() => match job {
+                    Ok(job) => self.sees_statement(job),
+                    Err(RecvError::Lagged(_)) => true,
+                    Err(RecvError::Closed) => return None,
+                },
+                () = self.service.drained() => return None,
+            };
+            if is_visible {
+                // The caller now reads the data again, and sees all changes until now. So the changes that are still
+                // in the feed are skipped.
+                *self = self.service.changes(self.caller.clone());
+                return Some(());
+            }
+        }
+    }
+
+    fn sees(&self, change: &Change) -> bool {
+        match change {
+            Change::Statement(job, _) => self.sees_statement(*job),
+            Change::Session(id) => self.service.view(|registry| {
+                let session = registry.session(id);
+                session.is_none_or(|session| self.caller.sees_session(session))
+            }),
+            Change::Tokens => self.caller.may_administer().is_ok(),
+            Change::Batch(id) => self.service.view(|registry| {
+                let batch = registry.batch(*id);
+                batch.is_some_and(|batch| self.caller.sees(&batch.user))
+            }),
+            Change::Settings | Change::Applications => true,
+        }
+    }
+
+    fn sees_statement(&self, job: JobId) -> bool {
+        self.service.view(|registry| {
+            let statement = registry.statement(job);
+            statement.is_some_and(|statement| self.caller.sees(&statement.user))
+        })
+    }
+}

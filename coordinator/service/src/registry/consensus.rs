@@ -1,0 +1,273 @@
+//! Sends commands and linearizable reads to the leader, and repeats them until the deadline of the request.
+
+use std::future::Future;
+use std::time::Duration;
+
+use libra_actors::ports::RegistryPort as _;
+use libra_proto::registry::{Command, Rejection, RejectionCode, applied, command};
+use libra_raft::registry::Registry;
+use libra_raft::{Outcome, ProposeError};
+use tokio::time::{Instant, sleep, timeout_at};
+use uuid::Uuid;
+
+use crate::error::rejection::refused;
+use crate::{Caller, ErrorCode, Service, ServiceError};
+
+// Pause between two attempts to reach a leader. An election takes ten times as long.
+const RETRY_EVERY: Duration = Duration::from_millis(25);
+
+// A proposal may run this long past its deadline, because the registry waits until the deadline before it reports what
+// it knows about the outcome.
+const GRACE: Duration = Duration::from_millis(100);
+
+impl Service {
+    /// Returns a caller without a name, for a request that arrived at `arrival`. The deadline is counted from this
+    /// time.
+    pub fn caller(&self, arrival: Instant) -> Caller {
+        Caller::anonymous(arrival + self.inner.options.leader_wait)
+    }
+
+    /// Returns the same caller with a new deadline, counted from now. For calls that had to wait for something else
+    /// before they needed the leader.
+    pub(crate) fn with_new_deadline(&self, caller: &Caller) -> Caller {
+        caller
+            .clone()
+            .with_leader_deadline(Instant::now() + self.inner.options.leader_wait)
+    }
+
+    /// Index of the newest log entry that this node has applied.
+    pub fn applied_index(&self) -> u64 {
+        self.view(Registry::applied_index)
+    }
+
+    /// Current registry time, in milliseconds since the Unix epoch. It also advances while nothing is committed,
+    /// unlike the clock inside the registry.
+    pub fn now_ms(&self) -> u64 {
+        self.inner.registry.now_ms()
+    }
+
+    pub fn view<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
+        self.inner.registry.view(read)
+    }
+
+    /// Waits until this node has applied every change that any node acknowledged before. Returns at once if the
+    /// caller accepts stale data.
+    pub async fn catch_up(&self, caller: &Caller) -> Result<(), ServiceError> {
+        if caller.accepts_stale {
+            return Ok(());
+        }
+        self.read_index(caller).await
+    }
+
+    pub async fn read_index(&self, caller: &Caller) -> Result<(), ServiceError> {
+        let until = caller.leader_deadline();
+        let attempt = || self.inner.registry.handle.read_index();
+        let reached = repeat_until(until, Duration::ZERO, attempt, |_| true).await;
+        match reached {
+            Some(Ok(_)) => Ok(()),
+            Some(Err(_)) | None => Err(ServiceError::no_leader(false)),
+        }
+    }
+
+    /// Proposes a command, if necessary several times, until its outcome is known or the deadline has passed. Returns
+    /// the registry's result. If the registry refuses the command, that is an error.
+    pub(crate) async fn propose(
+        &self,
+        caller: &Caller,
+        kind: command::Kind,
+    ) -> Result<applied::Result, ServiceError> {
+        let outcome = self.try_propose(caller, kind).await?;
+        outcome.map_err(|rejection| match rejection.code() {
+            RejectionCode::TooManySessions => self.too_many_sessions(caller, &rejection),
+            _ => refused(&rejection),
+        })
+    }
+
+    /// Does the same as `propose`, but if the registry refuses the command, returns `Ok(Err(..))`. Repeated proposals
+    /// are safe: the registry recognizes the command by its request id or by an id inside it, and applies it once.
+    pub(crate) async fn try_propose(
+        &self,
+        caller: &Caller,
+        kind: command::Kind,
+    ) -> Result<Result<applied::Result, Rejection>, ServiceError> {
+        let until = caller.leader_deadline();
+        // Without a leader nothing is proposed, so the error can say that nothing has changed.
+        if !self.leader_is_known(until).await {
+            return Err(ServiceError::no_leader(false));
+        }
+        let mut in_doubt = false;
+        let mut disk_full = false;
+        let command = self.command(caller, kind);
+        let attempt = || {
+            self.inner
+                .registry
+                .handle
+                .propose_by(command.clone(), until)
+        };
+        let answered = repeat_until(until, GRACE, attempt, |error: &ProposeError| {
+            disk_full = matches!(error, ProposeError::DiskFull { .. });
+            match error.outcome() {
+                Outcome::Rejected => false,
+                Outcome::Retryable => !disk_full,
+                Outcome::Unknown => {
+                    in_doubt = true;
+                    true
+                }
+            }
+        })
+        .await;
+        match answered {
+            Some(Ok(applied)) => match applied.result {
+                Some(applied::Result::Rejected(rejection)) => Ok(Err(rejection)),
+                Some(result) => Ok(Ok(result)),
+                None => Err(ServiceError::internal(
+                    "the registry applied a command, but returned no result",
+                )),
+            },
+            Some(Err(ProposeError::TooLarge { bytes, limit })) => {
+                Err(ServiceError::code_too_large(bytes, limit))
+            }
+            Some(Err(ProposeError::DiskFull { .. })) if !in_doubt => {
+                let message = "the disk is full: no statement or session is accepted";
+                Err(ServiceError::new(ErrorCode::DiskFull, message))
+            }
+            Some(Err(_)) => Err(ServiceError::no_leader(in_doubt)),
+            // The last attempt was interrupted: the command may be in the log.
+            None => Err(ServiceError::no_leader(true)),
+        }
+    }
+
+    async fn leader_is_known(&self, until: Instant) -> bool {
+        loop {
+            if self.inner.registry.handle.leader().is_some() {
+                return true;
+            }
+            if Instant::now() + RETRY_EVERY >= until {
+                return false;
+            }
+            sleep(RETRY_EVERY).await;
+        }
+    }
+
+    fn command(&self, caller: &Caller, kind: command::Kind) -> Command {
+        let request_id = if is_repeatable(&kind) {
+            Vec::new()
+        } else {
+            Uuid::new_v4().into_bytes().to_vec()
+        };
+        Command {
+            request_id,
+            user: caller.user.to_string(),
+            client: caller.client.clone(),
+            administrator: caller
+                .administrator()
+                .map_or_else(String::new, ToString::to_string),
+            may_use_reserve: caller.may_use_reserve(),
+            ..self.inner.registry.command(kind)
+        }
+    }
+}
+
+/// Whether a command needs no request id. A command needs none if it can take effect only once, or if it contains an id
+/// by which the registry recognizes a repetition.
+fn is_repeatable(kind: &command::Kind) -> bool {
+    matches!(
+        kind,
+        command::Kind::Submit(_)
+            | command::Kind::CreateSession(_)
+            | command::Kind::Cancel(_)
+            | command::Kind::PausePool(_)
+            | command::Kind::RestoreBegin(_)
+            | command::Kind::RestorePart(_)
+    )
+}
+
+/// Repeats `attempt` until it succeeds, fails with an error that `is_retryable` rejects, or `until` has passed. No
+/// attempt starts after `until`. An attempt that is running at that time may take up to `grace` longer. Returns the
+/// last result, or `None` if the last attempt did not end in time.
+async fn repeat_until<T, E, F: Future<Output = Result<T, E>>>(
+    until: Instant,
+    grace: Duration,
+    mut attempt: impl FnMut() -> F,
+    mut is_retryable: impl FnMut(&E) -> bool,
+) -> Option<Result<T, E>> {
+    loop {
+        let answered = timeout_at(until + grace, attempt()).await.ok()?;
+        match answered {
+            Err(error) if is_retryable(&error) && Instant::now() + RETRY_EVERY < until => {
+                sleep(RETRY_EVERY).await;
+            }
+            last => return Some(last),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn attempts(answers: Vec<Result<u8, bool>>) -> (Option<Result<u8, bool>>, usize) {
+        let until = Instant::now() + Duration::from_secs(2);
+        let mut left = answers.into_iter();
+        let mut made = 0;
+        let attempt = || {
+            made += 1;
+            let answer = left.next();
+            async move {
+                match answer {
+                    Some(answer) => answer,
+                    None => std::future::pending().await,
+                }
+            }
+        };
+        let last = repeat_until(until, Duration::ZERO, attempt, |again| *again).await;
+        (last, made)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_repeats_only_what_may_succeed() {
+        assert_eq!(attempts(vec![Ok(1)]).await, (Some(Ok(1)), 1));
+        assert_eq!(attempts(vec![Err(true), Ok(2)]).await, (Some(Ok(2)), 2));
+        assert_eq!(
+            attempts(vec![Err(false), Ok(2)]).await,
+            (Some(Err(false)), 1)
+        );
+        assert_eq!(
+            attempts(vec![Err(true)]).await,
+            (None, 2),
+            "still under way at the end"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_ends_with_patience() {
+        let start = Instant::now();
+        let (last, _) = attempts(vec![Err(true); 1_000]).await;
+        assert_eq!(last, Some(Err(true)));
+        assert!(start.elapsed() <= Duration::from_secs(2));
+    }
+
+    /// The outcome of an attempt that starts after the deadline would be unknown.
+    #[tokio::test(start_paused = true)]
+    async fn no_attempt_begins_in_the_grace() {
+        let until = Instant::now() + Duration::from_secs(2);
+        let grace = Duration::from_millis(100);
+        let mut begun = Vec::new();
+        let attempt = || {
+            begun.push(Instant::now());
+            async move {
+                tokio::time::sleep_until(until).await;
+                Err::<(), _>(true)
+            }
+        };
+        let last = repeat_until(until, grace, attempt, |again| *again).await;
+        assert_eq!((last, begun.len()), (Some(Err(true)), 1));
+
+        let late = || async move {
+            tokio::time::sleep_until(until + grace / 2).await;
+            Ok::<_, bool>(1)
+        };
+        let last = repeat_until(until, grace, late, |again| *again).await;
+        assert_eq!(last, Some(Ok(1)), "one that is under way is waited for");
+    }
+}

@@ -1,0 +1,215 @@
+//! Use cases: read the results of statements.
+
+pub(crate) mod follow;
+pub(crate) mod read_once;
+pub(crate) mod replicas;
+
+use arrow_ipc::writer::StreamWriter;
+use arrow_schema::Schema;
+use bytes::Bytes;
+use libra_proto::registry::{NodeRecord, NodeState, ResultManifest, StatementState};
+use libra_proto::spark::DataType;
+use libra_proto::types::{JobId, NodeId, SessionId};
+use libra_storage::{Column, ReadError, ResultReader, render};
+use prost::Message;
+
+use crate::{Caller, ErrorCode, Service, ServiceError, StatementSnapshot};
+
+/// A result that is open for reading.
+#[derive(Debug, Clone)]
+pub struct OpenResult {
+    pub job: JobId,
+    /// Reader of the rows; `None` if the statement has no result table.
+    pub reader: Option<ResultReader>,
+}
+
+/// Columns and size of a result, which are known without opening it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResultSummary {
+    pub schema: Vec<Column>,
+    pub row_count: u64,
+    /// True if only the first rows are stored, because a limit was reached.
+    pub truncated: bool,
+}
+
+impl StatementSnapshot {
+    /// Returns the columns and the size of the result; `None` unless the statement has succeeded.
+    pub fn result_summary(&self) -> Result<Option<ResultSummary>, ServiceError> {
+        if !self.has_result() {
+            return Ok(None);
+        }
+        let Some(manifest) = &self.record.result else {
+            return Ok(Some(ResultSummary {
+                schema: Vec::new(),
+                row_count: 0,
+                truncated: false,
+            }));
+        };
+        let schema = DataType::decode(manifest.schema.as_slice());
+        let schema = schema.map_err(|error| {
+            ServiceError::internal(format!("schema of {} in the registry: {error}", self.job()))
+        })?;
+        Ok(Some(ResultSummary {
+            schema: render::columns(&render::fields(schema)),
+            row_count: manifest.rows,
+            truncated: manifest.truncated,
+        }))
+    }
+}
+
+impl Service {
+    /// Opens the result of a statement.
+    ///
+    /// # Errors
+    /// When there is no such statement, it has not ended or has no result, the result cannot be
+    /// read, or there is no leader.
+    pub async fn result(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<OpenResult, ServiceError> {
+        let found = self.statement(caller, job, session).await?;
+        self.open_result(caller, &found).await
+    }
+
+    /// Returns the ids of the nodes that can serve a result, for display. Small results are in the registry, so all
+    /// nodes can serve them.
+    pub fn holders(&self, result: &ResultManifest) -> Vec<u64> {
+        self.view(|registry| {
+            let nodes = registry.nodes().filter(|node| holds_result(node, result));
+            nodes.map(|node| node.node_id).collect()
+        })
+    }
+
+    /// Returns the Flight SQL addresses from which a client can read a result. This node comes first, because it can
+    /// fetch the result from other nodes if necessary. The other nodes that hold the result follow. Without a result,
+    /// returns the addresses of all nodes.
+    ///
+    /// `called` is the address at which the client has reached this node. If this is not the node's advertised
+    /// address, the list is empty, because the client can perhaps not reach the advertised addresses of the other
+    /// nodes either. The list is also empty if it would contain only this node.
+    pub fn flight_addresses(
+        &self,
+        result: Option<&ResultManifest>,
+        called: Option<&str>,
+    ) -> Vec<String> {
+        let me = self.inner.options.node_id.0;
+        let address = |node: &NodeRecord| Some(node.flight.split_once("://")?.1.to_owned());
+        self.view(|registry| {
+            let here = registry.node(NodeId(me)).and_then(address);
+            let is_reached = here
+                .zip(called)
+                .is_some_and(|(here, called)| here.eq_ignore_ascii_case(called));
+            let is_place = |node: &&NodeRecord| {
+                let serves = !node.flight.is_empty() && node.state() != NodeState::Down;
+                let is_here = node.node_id == me;
+                serves && (is_here || result.is_none_or(|result| holds_result(node, result)))
+            };
+            let mut places: Vec<_> = registry.nodes().filter(is_place).collect();
+            if !is_reached || places.len() < 2 {
+                return Vec::new();
+            }
+            places.sort_by_key(|node| node.node_id != me);
+            places.into_iter().map(|node| node.flight.clone()).collect()
+        })
+    }
+
+    /// Opens the result of a statement that the caller has already read, for example with [`Self::statement`].
+    ///
+    /// # Errors
+    /// When the caller may not read the result, the statement has not ended or has no result, or the result cannot be
+    /// read.
+    pub async fn open_result(
+        &self,
+        caller: &Caller,
+        found: &StatementSnapshot,
+    ) -> Result<OpenResult, ServiceError> {
+        caller.may_read_result(found)?;
+        let opened = self.open(found).await?;
+        self.audit_result_read(caller, found);
+        Ok(opened)
+    }
+
+    /// Like [`Self::open_result`], but does not check the caller's rights.
+    pub(crate) async fn open(&self, found: &StatementSnapshot) -> Result<OpenResult, ServiceError> {
+        let job = found.job();
+        let state = found.record.state();
+        if !state.has_ended() {
+            let state = state.label();
+            let message = format!(
+                "statement `{job}` is still {state}: its result is available once it has ended"
+            );
+            return Err(ServiceError::new(ErrorCode::StatementNotFinished, message));
+        }
+        if found.record.forwarded.is_some() && state == StatementState::Succeeded {
+            let message = format!("a Spark Connect client has read the result of `{job}` itself");
+            return Err(ServiceError::new(ErrorCode::ResultNotKept, message));
+        }
+        if !found.has_result() {
+            let error = found.record.error.as_ref();
+            let why = error.map(|error| format!(": {}", error.error_class));
+            let why = why.unwrap_or_default();
+            let message = format!("statement `{job}` is {}{why}", state.label());
+            return Err(ServiceError::new(ErrorCode::StatementFailed, message));
+        }
+        let reader = match &found.record.result {
+            None => None,
+            Some(_) if found.is_past => {
+                let message = format!(
+                    "the result of `{job}` was deleted (libra.results.retention-minutes and retention-statements)"
+                );
+                return Err(ServiceError::new(ErrorCode::ResultExpired, message));
+            }
+            // After a restore from a backup, no node has the result.
+            Some(manifest) if manifest.holders.is_empty() && manifest.inline.is_empty() => {
+                return Err(lost(job));
+            }
+            Some(manifest) => {
+                let opened = self.inner.results.reader(job, manifest).await;
+                Some(opened.map_err(|error| unreadable(job, error))?)
+            }
+        };
+        Ok(OpenResult { job, reader })
+    }
+}
+
+impl OpenResult {
+    /// An Arrow stream without columns and rows.
+    pub fn empty_arrow() -> Result<Bytes, ServiceError> {
+        let failed = |error: arrow_schema::ArrowError| ServiceError::internal(error);
+        let mut writer = StreamWriter::try_new(Vec::new(), &Schema::empty()).map_err(failed)?;
+        writer.finish().map_err(failed)?;
+        writer.into_inner().map(Bytes::from).map_err(failed)
+    }
+}
+
+/// Whether a node can serve a result: it has the file, or the result is in the registry.
+fn holds_result(node: &NodeRecord, result: &ResultManifest) -> bool {
+    let mut holders = result.holders.iter();
+    !result.inline.is_empty()
+        || holders.any(|it| it.node_id == node.node_id && it.store_uuid == node.store_uuid)
+}
+
+/// The error for a result that no node holds any more.
+fn lost(job: JobId) -> ServiceError {
+    let message = format!("LIBRA_RESULT_LOST: no node holds the stored result of `{job}` any more");
+    ServiceError::new(ErrorCode::ResultLost, message)
+}
+
+/// Converts an error of reading a result into the error for the client: the result is lost, or cannot be read now.
+pub fn unreadable(job: JobId, error: ReadError) -> ServiceError {
+    match error {
+        ReadError::NotHere { .. } | ReadError::Damaged { .. } | ReadError::Io { .. } => {
+            let message = format!("the stored result of `{job}` cannot be read now");
+            ServiceError {
+                cause: Some(error.to_string()),
+                ..ServiceError::new(ErrorCode::ResultUnavailable, message)
+            }
+        }
+        ReadError::Gone { .. } => lost(job),
+        ReadError::Unreadable { .. } => {
+            ServiceError::new(ErrorCode::ResultLost, format!("LIBRA_RESULT_LOST: {error}"))
+        }
+    }
+}

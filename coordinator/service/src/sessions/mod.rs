@@ -1,0 +1,413 @@
+//! Use cases: create, read and close sessions.
+
+pub(crate) mod conf;
+pub(crate) mod default_session;
+pub(crate) mod losses;
+pub(crate) mod moves;
+pub(crate) mod names;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use libra_config::Spark;
+use libra_proto::admin;
+use libra_proto::registry::{
+    CloseSession, Mode, Rejection, SessionRecord, SessionState, applied, command,
+};
+use libra_proto::types::{NodeId, SessionId};
+use libra_raft::registry::{Registry, SHARED_SESSION, session_key};
+use uuid::Uuid;
+
+use crate::sessions::conf::check_conf;
+use crate::snapshots::shown_state;
+use crate::{Caller, ErrorCode, FieldError, Limit, Service, ServiceError, SessionSnapshot};
+
+/// Parameters of a new session.
+#[derive(Debug, Clone)]
+pub struct NewSession {
+    /// The id that the caller has chosen; `None` = the service chooses `s-<uuid>`.
+    pub id: Option<SessionId>,
+    /// Settings of the Spark session.
+    pub conf: BTreeMap<String, String>,
+    /// Idle timeout in minutes. 0 = the session is never closed, `None` = the cluster's setting.
+    pub timeout_minutes: Option<u64>,
+    /// The request's path and its Idempotency-Key, separated by a line break. So requests with the same key but
+    /// different paths are different requests. Empty if the request has no key.
+    pub idempotency_key: String,
+    /// Hash of the request's body, from [`crate::body_hash`]; empty without an Idempotency-Key.
+    pub body_hash: Vec<u8>,
+}
+
+/// Conditions for a list of sessions. `None` and an empty list match all sessions.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct SessionFilter {
+    /// Only sessions in one of these states, as the APIs show them.
+    pub states: Vec<admin::SessionState>,
+    pub owner: Option<NodeId>,
+    pub user: Option<String>,
+    pub endpoint: Option<String>,
+}
+
+impl SessionFilter {
+    fn matches(&self, registry: &Registry, record: &SessionRecord) -> bool {
+        let equals =
+            |wanted: &Option<String>, value: &String| wanted.as_ref().is_none_or(|it| it == value);
+        self.owner.is_none_or(|owner| owner.0 == record.owner_node)
+            && equals(&self.user, &record.user)
+            && equals(&self.endpoint, &record.endpoint)
+            && (self.states.is_empty() || self.states.contains(&shown_state(registry, record)))
+    }
+}
+
+/// A page of the list of sessions, in order of id.
+#[derive(Debug, Clone)]
+pub struct SessionPage {
+    pub sessions: Vec<SessionSnapshot>,
+    /// Number of matching sessions on all pages.
+    pub total: usize,
+    /// Id of the last session on this page, if more pages follow.
+    pub next: Option<String>,
+}
+
+const MAX_TIMEOUT_MINUTES: u64 = 527_040;
+/// Maximum number of session ids in an error message.
+const MAX_SHOWN_SESSIONS: usize = 5;
+/// The retry delay that is advised to clients if there are too many sessions and none will close automatically.
+const SESSION_RETRY_SECONDS: u64 = 10;
+/// Idle sessions are closed by a periodic check, at most this long after their timeout.
+const MAX_CLOSING_DELAY: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// Creates a session (ISOLATED mode only). A session that has ended is opened again, with the new settings.
+    ///
+    /// # Errors
+    /// When a value is not valid, the session is refused, or there is no leader.
+    pub async fn create_session(
+        &self,
+        caller: &Caller,
+        new: NewSession,
+    ) -> Result<SessionSnapshot, ServiceError> {
+        caller.may_run()?;
+        self.refuse_while_draining()?;
+        let config = self.config();
+        validate(&new, self.launches().then_some(&config.spark))?;
+        self.check_catalog_settings(caller, new.conf.keys())?;
+        if self.mode(caller).await? != Mode::Isolated {
+            return Err(ServiceError::mode_shared());
+        }
+        let id = new.id.map(|name| self.resolve_own_session(caller, &name));
+        let id_text = id
+            .as_ref()
+            .map_or_else(|| format!("s-{}", Uuid::new_v4()), ToString::to_string);
+        let timeout = new.timeout_minutes.map(|m| Duration::from_secs(m * 60));
+        let mut create = self.create_command(id_text, &caller.user, new.conf, timeout, true)?;
+        create.idempotency_key =
+            session_key(&caller.idempotency_key(new.idempotency_key), &new.body_hash);
+        let mut has_waited = false;
+        let applied = loop {
+            let kind = command::Kind::CreateSession(create.clone());
+            match self.propose(caller, kind).await {
+                // The session is closing, or has been closed since the proposal. Once it is closed, it can be opened
+                // again.
+                Err(error)
+                    if error.code == ErrorCode::SessionTaken
+                        && !has_waited
+                        && id.as_ref().is_some_and(|id| !self.is_live(id)) =>
+                {
+                    has_waited = true;
+                    let until = caller.leader_deadline();
+                    match &id {
+                        Some(id) if self.until_closed(id, until).await => {}
+                        _ => return Err(error),
+                    }
+                }
+                // The endpoint was drained or removed after it was chosen. So another one is chosen.
+                Err(error) if error.code == ErrorCode::EndpointNotFound => {
+                    if !self.choose_other_endpoint(&mut create)? {
+                        return Err(error);
+                    }
+                }
+                applied => break applied?,
+            }
+        };
+        match applied {
+            applied::Result::Session(record) => {
+                Ok(self.view(|registry| self.session_snapshot(registry, &record)))
+            }
+            _ => Err(ServiceError::internal(
+                "the session was created, but the registry returned no result",
+            )),
+        }
+    }
+
+    /// Reads a session.
+    ///
+    /// # Errors
+    /// When there is no such session, or no leader.
+    pub async fn session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+    ) -> Result<SessionSnapshot, ServiceError> {
+        self.catch_up(caller).await?;
+        let found = self.session_here(&self.resolve_session(caller, id));
+        let mut session = found.map_err(|_| self.unknown_session(id))?;
+        if !caller.sees_session(&session.record) {
+            return Err(ServiceError::unknown_session(id).hidden());
+        }
+        session
+            .active
+            .retain(|statement| caller.sees(&statement.user));
+        Ok(session)
+    }
+
+    fn is_live(&self, id: &SessionId) -> bool {
+        self.view(|registry| {
+            let session = registry.session(id);
+            session.is_some_and(|session| session.state().is_live())
+        })
+    }
+
+    pub(crate) fn is_closing(&self, id: &SessionId) -> bool {
+        self.view(|registry| {
+            let session = registry.session(id);
+            session.is_some_and(|session| session.state() == SessionState::Closing)
+        })
+    }
+
+    /// The error for a session that the caller cannot find. The error is marked as hidden if the session exists, but
+    /// belongs to somebody else.
+    pub(crate) fn unknown_session(&self, id: &SessionId) -> ServiceError {
+        let error = ServiceError::unknown_session(id);
+        if self.view(|registry| registry.session(id).is_some()) {
+            error.hidden()
+        } else {
+            error
+        }
+    }
+
+    pub(crate) fn session_here(&self, id: &SessionId) -> Result<SessionSnapshot, ServiceError> {
+        let found = self.view(|registry| {
+            let record = registry.session(id)?;
+            Some(self.session_snapshot(registry, record))
+        });
+        found.ok_or_else(|| ServiceError::unknown_session(id))
+    }
+
+    /// Returns a page of the sessions that match the filter, in order of id. The page has at most `limit` sessions,
+    /// and starts after the id `after`.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn sessions(
+        &self,
+        caller: &Caller,
+        filter: &SessionFilter,
+        after: Option<&SessionId>,
+        limit: usize,
+    ) -> Result<SessionPage, ServiceError> {
+        self.catch_up(caller).await?;
+        Ok(self.view(|registry| {
+            let matching = |after| {
+                let sessions = registry.sessions_after(after);
+                sessions.filter(|record| {
+                    is_listed(registry, caller, record) && filter.matches(registry, record)
+                })
+            };
+            let mut rest = matching(after);
+            let page = rest.by_ref().take(limit);
+            let mut sessions: Vec<_> = page.map(|r| self.session_snapshot(registry, r)).collect();
+            for session in &mut sessions {
+                session
+                    .active
+                    .retain(|statement| caller.sees(&statement.user));
+            }
+            let last = sessions.last().map(|s| s.record.session_id.clone());
+            SessionPage {
+                next: last.filter(|_| rest.next().is_some()),
+                sessions,
+                total: matching(None).count(),
+            }
+        }))
+    }
+
+    /// Returns the settings of a session that has ended; `None` for live and unknown sessions. A new statement opens
+    /// an ended session again, with these settings.
+    pub(crate) fn earlier_conf(&self, id: &SessionId) -> Option<BTreeMap<String, String>> {
+        self.view(|registry| {
+            let earlier = registry.session(id);
+            earlier
+                .filter(|session| !session.state().is_live())
+                .map(|session| session.conf.clone())
+        })
+    }
+
+    /// Closes a session. Does nothing if the session is already closing or closed. Users who close their own session
+    /// are not notified that its state is lost.
+    ///
+    /// # Errors
+    /// When there is no such session, it is the shared one, or there is no leader.
+    pub async fn close_session(&self, caller: &Caller, id: &SessionId) -> Result<(), ServiceError> {
+        self.end_session(caller, id, false).await
+    }
+
+    /// Closes a session for an operator. If the session had state, the response to its user's next statement reports
+    /// the loss.
+    ///
+    /// # Errors
+    /// As [`Self::close_session`].
+    pub async fn close_session_of_user(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+    ) -> Result<(), ServiceError> {
+        self.end_session(caller, id, true).await
+    }
+
+    async fn end_session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+        as_operator: bool,
+    ) -> Result<(), ServiceError> {
+        let found = match self.session(caller, id).await {
+            // The caller has not used their `default` yet, so there is nothing to close.
+            Err(error)
+                if error.code == ErrorCode::SessionNotFound
+                    && !as_operator
+                    && id.as_str() == SHARED_SESSION
+                    && self.has_default_per_user() =>
+            {
+                return caller.may_run();
+            }
+            found => found?,
+        };
+        caller.may_run()?;
+        if matches!(
+            found.record.state(),
+            SessionState::Closing | SessionState::Closed
+        ) {
+            return Ok(());
+        }
+        let id = found.record.session_id;
+        let shared = id == SHARED_SESSION && self.mode(caller).await? == Mode::Shared;
+        if shared {
+            return Err(ServiceError::mode_shared());
+        }
+        let reason = if as_operator {
+            "closed by an administrator"
+        } else {
+            "closed by request"
+        };
+        let close = CloseSession {
+            session_id: id,
+            reason: reason.to_owned(),
+            if_idle_since_ms: 0,
+            by_its_user: !as_operator && found.record.user == caller.user.as_str(),
+        };
+        let kind = command::Kind::CloseSession(close);
+        match self.propose(caller, kind).await {
+            Err(error)
+                if matches!(
+                    error.code,
+                    ErrorCode::SessionClosed | ErrorCode::SessionFailed
+                ) =>
+            {
+                Ok(())
+            }
+            other => other.map(drop),
+        }
+    }
+
+    /// The error for too many sessions, in the cluster or for one user. The message names the sessions in use that the
+    /// caller may see, and says when the next idle session will be closed.
+    pub(crate) fn too_many_sessions(&self, caller: &Caller, rejection: &Rejection) -> ServiceError {
+        let now_ms = self.now_ms();
+        let (limit, share) = (rejection.limit, rejection.share);
+        let is_counted = |it: &SessionRecord| share == 0 || it.user == caller.user.as_str();
+        self.view(|registry| {
+            let counted = registry.live_sessions().filter(|it| is_counted(it));
+            let (seen, hidden): (Vec<_>, Vec<_>) = counted.partition(|it| caller.sees_session(it));
+            let shown = seen.iter().take(MAX_SHOWN_SESSIONS);
+            let shown: Vec<&str> = shown.map(|it| it.session_id.as_str()).collect();
+            let names = match (shown.join(", "), seen.len() + hidden.len() - shown.len()) {
+                (names, _) if names.is_empty() => names,
+                (names, 0) => format!(": {names}"),
+                (names, rest) => format!(": {names} and {rest} more"),
+            };
+            let next = registry.next_idle_session(is_counted).map(|(it, at_ms)| {
+                let left = Duration::from_millis(at_ms.saturating_sub(now_ms)) + MAX_CLOSING_DELAY;
+                let is_seen = caller.sees_session(it);
+                let id = if is_seen {
+                    it.session_id.as_str()
+                } else {
+                    "one"
+                };
+                (id, left.as_secs())
+            });
+            let next_to_close = match next {
+                Some((id, seconds)) => format!("{id} is closed in {seconds} s if it stays idle"),
+                None => "none of them is closed automatically".to_owned(),
+            };
+            let (which, error) = match share {
+                0 => (
+                    format!("all {limit} sessions that libra.session.max-sessions allows"),
+                    ServiceError::limit_reached(Limit::Sessions, limit),
+                ),
+                share => (
+                    format!(
+                        "all {share} sessions that one user can have of the {limit} in \
+                         libra.session.max-sessions (libra.limits.user-share)"
+                    ),
+                    ServiceError::share_reached(Limit::Sessions, limit, share),
+                ),
+            };
+            let message = format!(
+                "{which} are in use{names}; {next_to_close}; to close one now: \
+                 DELETE /api/v1/sessions/{{sessionId}}"
+            );
+            ServiceError {
+                message,
+                retry_after_seconds: Some(next.map_or(SESSION_RETRY_SECONDS, |(_, left)| left)),
+                ..error
+            }
+        })
+    }
+
+    /// Returns the cluster's mode. If this node does not have the cluster's settings yet, it first catches up with the
+    /// leader.
+    pub(crate) async fn mode(&self, caller: &Caller) -> Result<Mode, ServiceError> {
+        let read = || self.view(|r| r.settings().map(libra_proto::registry::Settings::mode));
+        if let Some(mode) = read() {
+            return Ok(mode);
+        }
+        self.read_index(caller).await?;
+        read().ok_or_else(|| ServiceError::no_leader(false))
+    }
+}
+
+/// Whether the caller's list of sessions has this session. A superseded `default` would have the same name as the present
+/// one. So only operators see it, and only until it has finished its statements.
+fn is_listed(registry: &Registry, caller: &Caller, session: &SessionRecord) -> bool {
+    if registry.is_superseded(&session.session_id) {
+        return session.state().is_live() && caller.may_observe().is_ok();
+    }
+    caller.sees_session(session)
+}
+
+fn validate(new: &NewSession, launched: Option<&Spark>) -> Result<(), ServiceError> {
+    let mut errors = check_conf(&new.conf, launched);
+    if let Some(minutes) = new.timeout_minutes.filter(|m| *m > MAX_TIMEOUT_MINUTES) {
+        let allowed = format!("a whole number from 0 to {MAX_TIMEOUT_MINUTES}");
+        errors.push(FieldError::new(
+            "timeoutMinutes",
+            minutes.to_string(),
+            allowed,
+        ));
+    }
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(ServiceError::invalid_fields(errors))
+    }
+}

@@ -1,0 +1,7 @@
+//! Spark servers and applications, and what Libra asks them.
+
+pub(crate) mod applications;
+pub(crate) mod endpoints;
+pub(crate) mod names;
+pub(crate) mod operations;
+pub(crate) mod plugin_state;

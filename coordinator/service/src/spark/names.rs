@@ -1,0 +1,147 @@
+//! Names of tables and columns, for editors with completion.
+//!
+//! **Invariant:** a query for names takes no slot and starts no Spark job, so it never delays statements, nor do
+//! statements delay it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use libra_actors::spark::{Client, ClientOptions, SparkError, SparkErrorKind, SparkSession};
+use libra_proto::registry::StatementAccess;
+use libra_proto::types::SessionId;
+use libra_storage::texts;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use crate::{Caller, ErrorCode, Service, ServiceError};
+
+/// Maximum number of concurrent queries for names on one node. Without this limit, queries would pile up when Spark's
+/// catalog is slow.
+pub(crate) const MAX_CONCURRENT_QUERIES: usize = 4;
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Index of the column that contains the table's name, in the answer to `SHOW TABLES`.
+const TABLE_NAME: usize = 1;
+/// Index of the column that contains the column's name, in the answer to `DESCRIBE TABLE`.
+const COLUMN_NAME: usize = 0;
+/// Maximum number of names in an answer. A longer list does not help with completion.
+const MAX_NAMES: usize = 5_000;
+
+/// The names that an editor needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NameQuery {
+    /// The tables and views of the current schema, and temporary views.
+    Tables,
+    /// The columns of a table. The table's name has no catalog and no schema.
+    Columns(String),
+    /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
+    /// contains tables and views, and a table contains columns. An empty path lists the catalogs.
+    In(Vec<String>),
+}
+
+impl NameQuery {
+    /// Returns the SQL statement, and the index of the result column that contains the names.
+    fn to_sql(&self) -> (String, usize) {
+        let quoted = |name: &String| format!("`{}`", name.replace('`', "``"));
+        match self {
+            Self::Tables => ("SHOW TABLES".to_owned(), TABLE_NAME),
+            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), COLUMN_NAME),
+            Self::In(names) => {
+                let name = names.iter().map(quoted).collect::<Vec<_>>().join(".");
+                match names.len() {
+                    0 => ("SHOW CATALOGS".to_owned(), 0),
+                    1 => (format!("SHOW SCHEMAS IN {name}"), 0),
+                    2 => (format!("SHOW TABLES IN {name}"), TABLE_NAME),
+                    _ => (format!("DESCRIBE TABLE {name}"), COLUMN_NAME),
+                }
+            }
+        }
+    }
+}
+
+impl Service {
+    /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
+    /// see.
+    ///
+    /// # Errors
+    /// When the caller may not run statements in this session, or there is no leader. When Spark does not answer in time,
+    /// or refuses the query.
+    pub async fn names(
+        &self,
+        caller: &Caller,
+        session: &SessionId,
+        names: &NameQuery,
+    ) -> Result<Vec<String>, ServiceError> {
+        caller.may_run()?;
+        let record = match self.session(caller, session).await {
+            Ok(session) => Some(session.record),
+            Err(error) if error.code == ErrorCode::SessionNotFound => None,
+            Err(error) => return Err(error),
+        };
+        let permit = timeout(QUERY_TIMEOUT, self.inner.name_queries.acquire()).await;
+        let Ok(Ok(_permit)) = permit else {
+            return Err(no_answer());
+        };
+        let incarnation = record.as_ref().and_then(|it| it.incarnation.as_ref());
+        let endpoint = match (&record, incarnation) {
+            (Some(record), Some(_)) => record.endpoint.clone(),
+            _ if self.launches() => {
+                let message = "The session has no Spark application yet: run a statement first";
+                return Err(ServiceError::new(ErrorCode::SessionStarting, message));
+            }
+            _ => self.next_endpoint()?,
+        };
+        let endpoint = self.inner.options.endpoints.of_session(&endpoint);
+        let Ok(Some(endpoint)) = endpoint else {
+            return Err(no_answer());
+        };
+        let client = Client::new(&endpoint, ClientOptions::default());
+        let client = client.map_err(ServiceError::internal)?;
+        let user = (caller.user.as_str(), &self.statement_access(caller));
+        let names = match incarnation {
+            Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
+            None => query_names_in_new_session(&client, user, names).await,
+        };
+        names.map_err(|error| match error.kind {
+            SparkErrorKind::Statement => {
+                ServiceError::new(ErrorCode::InvalidRequest, error.error.message)
+            }
+            _ => {
+                tracing::debug!(%error, "Spark does not tell names for completion");
+                no_answer()
+            }
+        })
+    }
+}
+
+fn no_answer() -> ServiceError {
+    ServiceError::new(ErrorCode::DeadlineExceeded, "Spark did not answer")
+}
+
+async fn query_names(
+    session: &SparkSession,
+    user: (&str, &StatementAccess),
+    names: &NameQuery,
+) -> Result<Vec<String>, SparkError> {
+    let (sql, column) = names.to_sql();
+    let (name, access) = user;
+    let rows = session.catalog(name, access, &sql, QUERY_TIMEOUT).await?;
+    let names = texts(&rows, column).into_iter();
+    // The answer to `DESCRIBE TABLE` may have a section about partitions after the columns.
+    let names = names.take_while(|name| !name.is_empty() && !name.starts_with('#'));
+    Ok(names.take(MAX_NAMES).collect())
+}
+
+async fn query_names_in_new_session(
+    client: &Client,
+    user: (&str, &StatementAccess),
+    names: &NameQuery,
+) -> Result<Vec<String>, SparkError> {
+    let id = Uuid::new_v4().to_string();
+    let incarnation = client.open(&id, &BTreeMap::new()).await?;
+    let session = client.session(&incarnation);
+    let names = query_names(&session, user, names).await;
+    if let Err(error) = session.release_session().await {
+        tracing::debug!(%error, "cannot release a Spark session; Spark ends it by itself");
+    }
+    names
+}

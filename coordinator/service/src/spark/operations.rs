@@ -1,0 +1,299 @@
+//! What Libra's plug-in in Spark reports about operations: their tasks, what they have consumed, and the table that
+//! they wait for. Each node asks the plug-ins itself, and keeps the reports only in memory.
+//!
+//! **Invariant:** a Spark server is asked only while statements run on it, and for a moment afterwards. Without the
+//! plug-in, it is asked every 30 s.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use libra_actors::spark::{
+    Client, ClientOptions, GrantMessage, Revision, SparkError, SparkErrorKind, SparkOperation,
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use crate::Service;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two calls to a server that has no plug-in.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a server is still polled after its last statement has ended. The final usage numbers arrive late.
+const LAST_NUMBERS: Duration = Duration::from_secs(3);
+/// An operation is forgotten this long after its last change, unless it still has tasks or waits.
+const KEPT_FOR: Duration = Duration::from_secs(600);
+/// Time between two searches for operations to forget. A search takes milliseconds, because it visits all of them.
+const FORGET_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of ended operations of each server that are left after a search.
+const MAX_ENDED: usize = 10_000;
+
+/// The known operations of each server, by id.
+#[derive(Debug, Default)]
+pub(crate) struct SparkOperations(Mutex<BTreeMap<String, BTreeMap<String, Known>>>);
+
+#[derive(Debug)]
+struct Known {
+    operation: Arc<SparkOperation>,
+    changed_at: Instant,
+}
+
+impl Known {
+    fn is_active(&self) -> bool {
+        self.operation.running_tasks > 0 || self.operation.waits_for.is_some()
+    }
+}
+
+impl SparkOperations {
+    /// Stores operations that have changed on a server. `are_all` is true if the server has no other operations.
+    /// Returns the ids of the operations that have started or stopped waiting for a table.
+    fn put(
+        &self,
+        server: &str,
+        are_all: bool,
+        changed: BTreeMap<String, SparkOperation>,
+        now: Instant,
+    ) -> Vec<String> {
+        let mut servers = self.0.lock();
+        let known = servers.entry(server.to_owned()).or_default();
+        if are_all {
+            known.retain(|id, _| changed.contains_key(id));
+        }
+        let mut waits_changed = Vec::new();
+        for (id, operation) in changed {
+            let before = known.get(&id).map(|before| &before.operation);
+            if before.and_then(|it| it.waits_for.as_ref()) != operation.waits_for.as_ref() {
+                waits_changed.push(id.clone());
+            }
+            let operation = Known {
+                operation: Arc::new(operation),
+                changed_at: now,
+            };
+            known.insert(id, operation);
+        }
+        waits_changed
+    }
+
+    /// The rights that the known operations lacked.
+    pub(crate) fn missing_rights(&self) -> Vec<GrantMessage> {
+        let servers = self.0.lock();
+        let known = servers.values().flat_map(BTreeMap::values);
+        let missing = known.flat_map(|it| &it.operation.missing_rights);
+        missing.cloned().collect()
+    }
+
+    fn forget_old(&self, now: Instant) {
+        let mut servers = self.0.lock();
+        for known in servers.values_mut() {
+            known.retain(|_, it| it.is_active() || now.duration_since(it.changed_at) < KEPT_FOR);
+            let ended = known.iter().filter(|(_, it)| !it.is_active());
+            let excess = ended.clone().count().saturating_sub(MAX_ENDED);
+            if excess > 0 {
+                let mut times: Vec<_> = ended.map(|(_, it)| it.changed_at).collect();
+                let last_forgotten = *times.select_nth_unstable(excess - 1).1;
+                known.retain(|_, it| it.is_active() || it.changed_at > last_forgotten);
+            }
+        }
+        servers.retain(|_, known| !known.is_empty());
+    }
+}
+
+/// A Spark server on which statements run, or have run lately.
+struct Server {
+    client: Client,
+    /// The server returns only changes after this number; 0 = all operations.
+    since: u64,
+    /// The revision of the state that this node has pushed.
+    pushed: Option<Revision>,
+    busy_at: Instant,
+    /// The server is not asked before this time.
+    next_call_at: Instant,
+}
+
+impl Server {
+    /// Pushes changed pools to Spark at once, so that the changes also apply to the tasks of running statements.
+    async fn push_changes(&mut self) -> Result<(), SparkError> {
+        if let Some(state) = self.client.state()
+            && self.pushed != Some(state.revision)
+        {
+            self.client.push(&state).await?;
+            self.pushed = Some(state.revision);
+        }
+        Ok(())
+    }
+}
+
+impl Service {
+    /// What the plug-in last reported about an operation. `None` if it has reported nothing, or if Spark has no
+    /// plug-in. `endpoint` and `operation_id` are those of the statement.
+    pub fn spark_operation(
+        &self,
+        endpoint: &str,
+        operation_id: &str,
+    ) -> Option<Arc<SparkOperation>> {
+        let servers = self.inner.spark_operations.0.lock();
+        let known = servers.get(endpoint)?.get(operation_id)?;
+        Some(Arc::clone(&known.operation))
+    }
+
+    /// Asks the plug-ins about their operations, and pushes changed pools to them. Never returns.
+    pub async fn watch_spark_operations(self, options: ClientOptions) {
+        let mut servers = BTreeMap::new();
+        let mut clock = interval(INTERVAL);
+        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut forgotten_at = Instant::now();
+        loop {
+            let now = clock.tick().await;
+            self.find_busy_servers(&mut servers, options, now);
+            let due = servers.iter_mut().filter(|(_, server)| {
+                now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
+            });
+            join_all(due.map(|(name, server)| self.ask(name, server))).await;
+            if now.saturating_duration_since(forgotten_at) >= FORGET_INTERVAL {
+                forgotten_at = now;
+                self.inner.spark_operations.forget_old(Instant::now());
+            }
+        }
+    }
+
+    fn find_busy_servers(
+        &self,
+        servers: &mut BTreeMap<String, Server>,
+        options: ClientOptions,
+        now: Instant,
+    ) {
+        let busy: Vec<String> =
+            self.view(|registry| registry.busy_endpoints().map(str::to_owned).collect());
+        for name in busy {
+            let Ok(Some(endpoint)) = self.inner.options.endpoints.of_session(&name) else {
+                continue;
+            };
+            if let Some(server) = servers.get_mut(&name)
+                && server.client.endpoint() == &*endpoint
+            {
+                server.busy_at = now;
+            } else if let Ok(client) = Client::new(&endpoint, options) {
+                let server = Server {
+                    client,
+                    since: 0,
+                    pushed: None,
+                    busy_at: now,
+                    next_call_at: now,
+                };
+                servers.insert(name, server);
+            }
+        }
+        servers.retain(|_, server| now.duration_since(server.busy_at) < KEPT_FOR);
+    }
+
+    async fn ask(&self, name: &str, server: &mut Server) {
+        let answer = server.client.operations(server.since).await;
+        let are_all = server.since == 0;
+        // After an error, Spark may have restarted. A new Spark process numbers its changes from the start.
+        server.since = 0;
+        match answer {
+            Ok(Some(answer)) => {
+                server.since = answer.next;
+                let operations = &self.inner.spark_operations;
+                let waits_changed =
+                    operations.put(name, are_all, answer.operations, Instant::now());
+                if !waits_changed.is_empty() {
+                    let jobs = self.view(|registry| registry.jobs_of_operations(&waits_changed));
+                    self.inner.live.notify(jobs);
+                }
+                if let Err(error) = server.push_changes().await {
+                    tracing::debug!(endpoint = name, %error, "cannot push the pools to Spark");
+                }
+            }
+            Err(error)
+                if matches!(
+                    error.kind,
+                    SparkErrorKind::Refused | SparkErrorKind::Unreachable
+                ) => {}
+            Ok(None) | Err(_) => server.next_call_at = Instant::now() + RETRY_INTERVAL,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libra_actors::spark::TableWait;
+
+    use super::*;
+
+    const SERVER: &str = "sc://spark:15002";
+
+    fn with_tasks(running_tasks: u64) -> SparkOperation {
+        SparkOperation {
+            running_tasks,
+            ..SparkOperation::default()
+        }
+    }
+
+    fn waiting() -> SparkOperation {
+        SparkOperation {
+            waits_for: Some(TableWait {
+                table: "t".to_owned(),
+                operations: vec!["b".to_owned()],
+            }),
+            ..SparkOperation::default()
+        }
+    }
+
+    fn known(operations: &SparkOperations) -> Vec<String> {
+        let servers = operations.0.lock();
+        servers
+            .values()
+            .flat_map(|known| known.keys().cloned())
+            .collect()
+    }
+
+    fn put(
+        operations: &SparkOperations,
+        are_all: bool,
+        changed: &[(&str, SparkOperation)],
+        now: Instant,
+    ) -> Vec<String> {
+        let changed = changed.iter();
+        let changed = changed.map(|(id, operation)| ((*id).to_owned(), operation.clone()));
+        operations.put(SERVER, are_all, changed.collect(), now)
+    }
+
+    #[test]
+    fn only_ended_operations_are_forgotten() {
+        let operations = SparkOperations::default();
+        let begun = Instant::now();
+        let three = [
+            ("ended", with_tasks(0)),
+            ("running", with_tasks(1)),
+            ("waiting", waiting()),
+        ];
+        assert_eq!(put(&operations, true, &three, begun), ["waiting"]);
+        operations.forget_old(begun + KEPT_FOR / 2);
+        assert_eq!(known(&operations).len(), 3);
+        operations.forget_old(begun + KEPT_FOR);
+        assert_eq!(known(&operations), ["running", "waiting"]);
+
+        let waits_no_more = [("waiting", with_tasks(1))];
+        assert_eq!(put(&operations, false, &waits_no_more, begun), ["waiting"]);
+        assert!(put(&operations, false, &waits_no_more, begun).is_empty());
+        assert_eq!(known(&operations), ["running", "waiting"]);
+        put(&operations, true, &[("new", with_tasks(1))], begun);
+        assert_eq!(known(&operations), ["new"], "Spark was restarted");
+    }
+
+    #[test]
+    fn of_many_ended_operations_the_oldest_are_forgotten() {
+        let operations = SparkOperations::default();
+        let begun = Instant::now();
+        put(&operations, false, &[("first", with_tasks(0))], begun);
+        put(&operations, false, &[("active", with_tasks(1))], begun);
+        let many = (0..MAX_ENDED).map(|n| (n.to_string(), with_tasks(0)));
+        operations.put(SERVER, false, many.collect(), begun + INTERVAL);
+        operations.forget_old(begun + INTERVAL);
+        let known = known(&operations);
+        assert_eq!(known.len(), MAX_ENDED + 1);
+        assert!(known.contains(&"active".to_owned()) && !known.contains(&"first".to_owned()));
+    }
+}

@@ -1,0 +1,97 @@
+//! What Libra's plug-in in Spark must know: the pools for Spark's own scheduler, and the rights of users.
+
+use std::sync::Arc;
+
+use libra_actors::spark::{
+    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, Revision, StateSource,
+};
+use libra_proto::admin::SchedulingMode;
+use libra_proto::registry::{self, Grant, RightsMode};
+use libra_raft::Handle;
+use libra_raft::registry::Registry;
+use parking_lot::Mutex;
+
+/// Reads the state from this node's copy of the registry.
+pub(crate) struct PluginState {
+    raft: Handle,
+    last: Mutex<Last>,
+}
+
+struct Last {
+    /// The last change of the registry's settings that this node has looked at.
+    seen: Revision,
+    /// The state as of the last change of pools or rights. Changes of other settings do not replace the state.
+    state: Arc<PushedState>,
+}
+
+impl PluginState {
+    pub(crate) fn new(raft: Handle) -> Self {
+        let state = Arc::new(raft.view(state_of));
+        let seen = state.revision;
+        let last = Mutex::new(Last { seen, state });
+        Self { raft, last }
+    }
+}
+
+impl StateSource for PluginState {
+    fn present(&self) -> Arc<PushedState> {
+        let mut last = self.last.lock();
+        let is_new = |registry: &Registry| revision_of(registry) > last.seen;
+        let new = self
+            .raft
+            .view(|registry| is_new(registry).then(|| state_of(registry)));
+        if let Some(new) = new {
+            last.seen = new.revision;
+            if (&new.pools, &new.rights) != (&last.state.pools, &last.state.rights) {
+                last.state = Arc::new(new);
+            }
+        }
+        Arc::clone(&last.state)
+    }
+}
+
+fn revision_of(registry: &Registry) -> Revision {
+    let (clock_ms, index) = registry.settings_changed_at();
+    Revision { clock_ms, index }
+}
+
+fn state_of(registry: &Registry) -> PushedState {
+    let pools = registry.pools().map(|pool| PushedPool {
+        name: pool.name.clone(),
+        weight: pool.weight,
+        min_share: pool.min_share,
+        scheduling_mode: match pool.scheduling_mode() {
+            registry::SchedulingMode::Fifo => SchedulingMode::Fifo,
+            registry::SchedulingMode::Unspecified | registry::SchedulingMode::Fair => {
+                SchedulingMode::Fair
+            }
+        },
+    });
+    let mode = registry
+        .settings()
+        .map_or(RightsMode::Off, |settings| settings.rights());
+    let granted = registry.grants().filter(|record| !record.is_missing);
+    let grants: Vec<&Grant> = granted.filter_map(|record| record.grant.as_ref()).collect();
+    let groups = grants
+        .iter()
+        .filter_map(|grant| grant.to.strip_prefix("group "));
+    let users = registry.users().map(|user| PushedUser {
+        name: user.user.clone(),
+        groups: user.groups.clone(),
+        is_admin: user.is_admin,
+    });
+    PushedState {
+        revision: revision_of(registry),
+        pools: pools.collect(),
+        rights: PushedRights {
+            mode: match mode {
+                RightsMode::Unspecified | RightsMode::Off => "OFF",
+                RightsMode::Report => "REPORT",
+                RightsMode::On => libra_actors::spark::RIGHTS_ON,
+            },
+            groups: groups.map(str::to_owned).collect(),
+            grants: grants.into_iter().map(GrantMessage::from).collect(),
+            users: users.collect(),
+        },
+    }
+}

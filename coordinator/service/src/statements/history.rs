@@ -1,0 +1,258 @@
+//! Lists of statements: recent ones from the registry, older ones from the history.
+
+use std::sync::Arc;
+
+use libra_proto::registry::StatementRecord;
+use libra_proto::types::{JobId, NodeId, SessionId};
+use libra_raft::registry::Registry;
+use libra_storage::history::{HistoryError, PAGE_CODE_BYTES, RunTime, Search, run_time_ms};
+use libra_storage::live::LiveStatus;
+
+use crate::sessions::names::{is_in_session, names_default};
+use crate::{Caller, Service, ServiceError, StatementFilter, StatementSnapshot};
+
+/// A page of the list of statements, newest first.
+#[derive(Debug, Clone)]
+pub struct StatementPage {
+    pub statements: Vec<StatementSnapshot>,
+    /// The last statement on this page, if more pages follow. The next page starts after it.
+    pub next: Option<JobId>,
+}
+
+impl Service {
+    /// Returns a page of the statements that match the filter, newest first. `after` is the last statement of the
+    /// previous page (`None` = first page), so only older statements are returned. A page has at most `limit`
+    /// statements, and fewer if their texts are long. `limit` must be at least 1.
+    ///
+    /// # Errors
+    /// When there is no such session, no leader, or the history cannot be read.
+    pub async fn statements(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+        after: Option<JobId>,
+        limit: usize,
+    ) -> Result<StatementPage, ServiceError> {
+        self.catch_up(caller).await?;
+        let filter = &self.with_session_id(caller, filter)?;
+        let now_ms = self.now_ms();
+        let (boundary, recent) = self.view(|registry| {
+            let boundary = self.boundary(registry);
+            let newer = registry.newer_than(boundary).into_iter();
+            let newer = newer.filter(|record| {
+                after.is_none_or(|after| record.job < after.0)
+                    && caller.sees(&record.user)
+                    && filter.matches(record, now_ms)
+            });
+            (boundary, self.page(registry, newer, limit))
+        });
+        let search = Search {
+            filter: filter.clone(),
+            owner: caller.sees_only().map(ToString::to_string),
+            before: after,
+            ended_before: Some(boundary),
+            limit,
+            longest_first: false,
+            now_ms,
+        };
+        Ok(recent.merge(self.search(search).await?, limit))
+    }
+
+    /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first.
+    ///
+    /// # Errors
+    /// When there is no such session, no leader, or the history cannot be read.
+    pub async fn longest_statements(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+        limit: usize,
+    ) -> Result<Vec<StatementSnapshot>, ServiceError> {
+        self.catch_up(caller).await?;
+        let filter = &self.with_session_id(caller, filter)?;
+        let now_ms = self.now_ms();
+        let (boundary, mut found) = self.view(|registry| {
+            let boundary = self.boundary(registry);
+            let newer = registry.newer_than(boundary).into_iter();
+            let newer = newer.filter(|it| caller.sees(&it.user) && filter.matches(it, now_ms));
+            let newer = newer.collect::<Vec<_>>();
+            (boundary, self.statement_snapshots(registry, &newer))
+        });
+        let search = Search {
+            filter: filter.clone(),
+            owner: caller.sees_only().map(ToString::to_string),
+            before: None,
+            ended_before: Some(boundary),
+            limit,
+            longest_first: true,
+            now_ms,
+        };
+        found.extend(self.search(search).await?.statements);
+        found.sort_by_key(|it| std::cmp::Reverse((run_time_ms(&it.record, now_ms), it.job())));
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    /// Returns the boundary between the two sources of a list, as an end time and a statement id. Statements that
+    /// ended before the boundary come from the history, all others from the registry. So each statement is listed
+    /// once, even if some end while the list is made.
+    fn boundary(&self, registry: &Registry) -> (u64, JobId) {
+        let written = (self.inner.registry.history.written_ms(), JobId(0));
+        // The registry no longer has the statements that ended before its oldest ended statement. The history has them
+        // all.
+        let first = registry.first_ended();
+        written.max(first.unwrap_or((registry.clock_ms() + 1, JobId(0))))
+    }
+
+    /// Searches the history. If a statement that was found is also in the registry, returns the registry's record.
+    async fn search(&self, search: Search) -> Result<StatementPage, ServiceError> {
+        let found = self.inner.registry.history.search(search).await;
+        let found = found.map_err(unreadable)?;
+        let statements = self.view(|registry| {
+            let of_registry = |record: StatementRecord| {
+                let kept = registry.statement(JobId(record.job));
+                kept.map_or_else(|| past(record), |kept| self.snapshot_of(registry, kept))
+            };
+            found.records.into_iter().map(of_registry).collect()
+        });
+        Ok(StatementPage {
+            statements,
+            next: found.next,
+        })
+    }
+
+    /// Sums up the ended statements that match the filter, for each user. Returns at most `limit` users, those with
+    /// the longest total run time first.
+    ///
+    /// # Errors
+    /// When there is no leader, or the history cannot be read.
+    pub async fn run_times(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+        limit: usize,
+    ) -> Result<Vec<RunTime>, ServiceError> {
+        self.catch_up(caller).await?;
+        let search = Search {
+            filter: filter.clone(),
+            owner: caller.sees_only().map(ToString::to_string),
+            before: None,
+            ended_before: None,
+            limit,
+            longest_first: false,
+            now_ms: self.now_ms(),
+        };
+        self.inner
+            .registry
+            .history
+            .run_times(search)
+            .await
+            .map_err(unreadable)
+    }
+
+    /// Reads a statement from the history, because the registry no longer has it.
+    pub(crate) async fn past_statement(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let found = self
+            .inner
+            .registry
+            .history
+            .find(job)
+            .await
+            .map_err(unreadable)?;
+        let found = found.filter(|it| session.is_none_or(|id| is_in_session(it, id)));
+        let found = found.ok_or_else(|| ServiceError::unknown_statement(job, session))?;
+        caller.shown(past(found))
+    }
+
+    /// Replaces the session's name in the filter by the registry's id. Fails if there is no such session, or if the
+    /// caller may not see it.
+    fn with_session_id(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+    ) -> Result<StatementFilter, ServiceError> {
+        let mut filter = filter.clone();
+        if let Some(name) = &mut filter.session {
+            let id = self.resolve_session(caller, name);
+            match self.view(|it| it.session(&id).map(|it| caller.sees_session(it))) {
+                Some(true) => *name = id,
+                Some(false) => return Err(ServiceError::unknown_session(name).hidden()),
+                // The caller has not used `default` yet, so the list is empty.
+                None if self.view(|registry| names_default(registry, name)) => *name = id,
+                None => return Err(self.unknown_session(name)),
+            }
+        }
+        Ok(filter)
+    }
+
+    pub(crate) fn page<'a>(
+        &self,
+        registry: &Registry,
+        matching: impl Iterator<Item = &'a Arc<StatementRecord>>,
+        limit: usize,
+    ) -> StatementPage {
+        let mut matching = matching.peekable();
+        let mut page: Vec<&Arc<StatementRecord>> = Vec::new();
+        let mut code_bytes = 0;
+        while page.len() < limit
+            && let Some(record) = matching.next_if(|record| {
+                code_bytes += record.code.len();
+                page.is_empty() || code_bytes <= PAGE_CODE_BYTES
+            })
+        {
+            page.push(record);
+        }
+        let statements = self.statement_snapshots(registry, &page);
+        let more = matching.next().is_some();
+        let last = statements.last().map(StatementSnapshot::job);
+        StatementPage {
+            next: last.filter(|_| more),
+            statements,
+        }
+    }
+}
+
+impl StatementPage {
+    /// Merges the first pages of two lists into the first page of the combined list, with at most `limit` statements.
+    fn merge(self, other: Self, limit: usize) -> Self {
+        // Each list may have older statements after the end of its page. So the merged page must stop at the newer of
+        // the two page ends.
+        let end = self.next.max(other.next);
+        let mut statements = self.statements;
+        statements.extend(other.statements);
+        statements.sort_by_key(|statement| std::cmp::Reverse(statement.job()));
+        let n_all = statements.len();
+        statements.retain(|statement| end.is_none_or(|end| statement.job() >= end));
+        statements.truncate(limit);
+        let is_cut = end.is_some() || statements.len() < n_all;
+        Self {
+            next: statements
+                .last()
+                .map(StatementSnapshot::job)
+                .filter(|_| is_cut),
+            statements,
+        }
+    }
+}
+
+fn past(record: StatementRecord) -> StatementSnapshot {
+    StatementSnapshot {
+        owner: NodeId(record.ended_on_node),
+        usage: record.usage,
+        record: Arc::new(record),
+        reset_ms: 0,
+        live: LiveStatus::default(),
+        waiting_for: None,
+        is_spark_busy: false,
+        is_past: true,
+    }
+}
+
+fn unreadable(error: HistoryError) -> ServiceError {
+    ServiceError::internal(error)
+}

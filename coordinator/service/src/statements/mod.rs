@@ -1,0 +1,288 @@
+//! Use cases: read, await and cancel statements.
+
+pub(crate) mod canonical;
+pub(crate) mod clients;
+pub(crate) mod history;
+pub(crate) mod profile;
+pub(crate) mod submit;
+pub(crate) mod tags;
+pub(crate) mod usage;
+pub(crate) mod waiting;
+
+use std::sync::Arc;
+
+use libra_proto::registry::{Cancel, CancelStatements, StatementRecord, StatementState, command};
+use libra_proto::types::{JobId, SessionId};
+use libra_raft::registry::Registry;
+use tokio::time::{Instant, timeout_at};
+
+use crate::sessions::names::is_in_session;
+use crate::snapshots::MAX_ACTIVE;
+use crate::{Caller, ErrorCode, Service, ServiceError, StatementFilter, StatementSnapshot, Waiter};
+
+/// Maximum number of statements that one command cancels.
+const MAX_BATCH: usize = 500;
+
+/// The effect of a cancel request on one statement.
+#[derive(Debug, Clone)]
+pub struct CancelOutcome {
+    /// The statement's record before the request. The statement may have ended already.
+    pub before: Arc<StatementRecord>,
+    pub after: StatementState,
+}
+
+impl Service {
+    /// Reads a statement. If `session` is set, the statement must belong to this session.
+    ///
+    /// # Errors
+    /// When there is no such statement, or no leader.
+    pub async fn statement(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        self.catch_up(caller).await?;
+        match self.look_up(caller, job, session) {
+            Err(error) if error.code == ErrorCode::StatementNotFound && !error.is_hidden => {
+                self.past_statement(caller, job, session).await
+            }
+            found => found,
+        }
+    }
+
+    /// Waits until a statement has ended or `until` has passed, and returns it.
+    ///
+    /// # Errors
+    /// When there is no such statement, there is no leader at the beginning or the end of the wait, or too many
+    /// requests wait.
+    pub async fn await_statement(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+        until: Instant,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let found = self.statement(caller, job, session).await?;
+        if until <= Instant::now() {
+            return Ok(found);
+        }
+        if found.has_ended() {
+            return Ok(found);
+        }
+        let found = self.until_ended(job, session, until).await?;
+        if found.has_ended() {
+            // The state is final, so there is no need to ask the leader.
+            return Ok(found);
+        }
+        self.statement(&self.with_new_deadline(caller), job, session)
+            .await
+    }
+
+    /// Waits until the statement has ended or `until` has passed, and returns it. Reads only this node's copy of the
+    /// registry. The snapshot does not say why a queued statement waits.
+    pub async fn until_ended(
+        &self,
+        job: JobId,
+        session: Option<&SessionId>,
+        until: Instant,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        self.until_matches(job, session, until, StatementSnapshot::has_ended)
+            .await
+    }
+
+    /// Like [`Self::until_ended`], but also returns when the statement's rows wait for a client that reads them.
+    pub async fn until_readable(
+        &self,
+        job: JobId,
+        until: Instant,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        self.until_matches(job, None, until, StatementSnapshot::is_readable)
+            .await
+    }
+
+    async fn until_matches(
+        &self,
+        job: JobId,
+        session: Option<&SessionId>,
+        until: Instant,
+        matches: fn(&StatementSnapshot) -> bool,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let mut waiter = self.inner.waiters.waiter(job, None);
+        loop {
+            let found = self.local_statement(job, session)?;
+            if matches(&found) {
+                return Ok(found);
+            }
+            tokio::select! {
+                changed = timeout_at(until, waiter.changed()) => match changed {
+                    Err(_) => return Ok(found),
+                    Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
+                },
+                // This node is shutting down. The client repeats the request on another node.
+                () = self.drained() => return Ok(found),
+            }
+        }
+    }
+
+    /// Subscribes to changes of a statement, including a session reset that ends the statement. Other changes of the
+    /// session are ignored, because in SHARED mode every statement changes the session.
+    pub fn waiter(&self, job: JobId) -> Waiter {
+        self.inner.waiters.waiter(job, None)
+    }
+
+    /// Waits for the next change that `waiter` is subscribed to.
+    ///
+    /// # Errors
+    /// When the registry has stopped.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub async fn next_change(&self, waiter: &mut Waiter) -> Result<(), ServiceError> {
+        waiter
+            .changed()
+            .await
+            .map_err(|_| ServiceError::no_leader(false))
+    }
+
+    /// The statements of a session that have not ended, in order of acceptance, at most 100.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn active_statements(
+        &self,
+        caller: &Caller,
+        session: &SessionId,
+    ) -> Result<Vec<StatementSnapshot>, ServiceError> {
+        self.catch_up(caller).await?;
+        Ok(self.view(|registry| {
+            let active = registry
+                .active_of(session)
+                .filter(|it| caller.sees(&it.user));
+            let active: Vec<_> = active.take(MAX_ACTIVE).collect();
+            self.statement_snapshots(registry, &active)
+        }))
+    }
+
+    /// Cancels a statement, and returns it. A running statement ends only when Spark has stopped it. Does nothing if
+    /// the statement has ended.
+    ///
+    /// # Errors
+    /// When there is no such statement, or no leader.
+    pub async fn cancel(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let found = self.statement(caller, job, session).await?;
+        caller.may_run()?;
+        if found.has_ended() {
+            return Ok(found);
+        }
+        let cancel = command::Kind::Cancel(Cancel { job: job.0 });
+        self.propose(caller, cancel).await?;
+        self.look_up(caller, job, session)
+    }
+
+    /// Cancels the statements that match the filter and have not ended: the oldest first, at most `limit`. With
+    /// `dry_run`, only lists them. Statements that the filter names by id are listed even if they have ended. Returns
+    /// the selected statements, and how many more match.
+    ///
+    /// # Errors
+    /// When a statement that the filter names by id does not exist, or there is no leader.
+    pub async fn cancel_statements(
+        &self,
+        caller: &Caller,
+        filter: &StatementFilter,
+        limit: usize,
+        dry_run: bool,
+    ) -> Result<(Vec<CancelOutcome>, usize), ServiceError> {
+        caller.may_run()?;
+        self.catch_up(caller).await?;
+        let now_ms = self.now_ms();
+        let may_cancel =
+            |it: &StatementRecord| caller.owns(&it.user) && caller.may_continue(Some(it));
+        let (chosen, remaining) = self.view(|registry| {
+            for job in &filter.jobs {
+                let found = registry.statement(*job);
+                if !found.is_some_and(|it| may_cancel(it)) {
+                    let error = ServiceError::unknown_statement(job, None);
+                    return Err(if found.is_some() {
+                        error.hidden()
+                    } else {
+                        error
+                    });
+                }
+            }
+            let all = registry.statements_before(None, filter.session.as_ref());
+            let is_match = |record: &&Arc<StatementRecord>| {
+                let is_named = !filter.jobs.is_empty();
+                let is_open = !record.state().has_ended() && record.cancel_requested_at_ms == 0;
+                (is_named || is_open) && may_cancel(record) && filter.matches(record, now_ms)
+            };
+            let mut matching: Vec<_> = all.filter(is_match).cloned().collect();
+            matching.reverse();
+            let remaining = matching.len().saturating_sub(limit);
+            matching.truncate(limit);
+            Ok((matching, remaining))
+        })?;
+        if !dry_run {
+            let active = chosen.iter().filter(|record| !record.state().has_ended());
+            let active: Vec<u64> = active.map(|record| record.job).collect();
+            for batch in active.chunks(MAX_BATCH) {
+                let jobs = batch.to_vec();
+                let cancel = command::Kind::CancelStatements(CancelStatements { jobs });
+                self.propose(caller, cancel).await?;
+            }
+            if !active.is_empty() {
+                tracing::info!(statements = active.len(), "statements cancelled on request");
+            }
+        }
+        let cancelled = self.view(|registry| {
+            let state = |job| registry.statement(job).map(|record| record.state());
+            let cancelled = chosen.into_iter().map(|before| CancelOutcome {
+                after: state(JobId(before.job)).unwrap_or(before.state()),
+                before,
+            });
+            cancelled.collect()
+        });
+        Ok((cancelled, remaining))
+    }
+
+    pub(crate) fn look_up(
+        &self,
+        caller: &Caller,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        caller.shown(self.read_one(job, session, Self::statement_snapshot)?)
+    }
+
+    /// Returns a statement from this node's copy of the registry, without the reason why it waits. To find this
+    /// reason, the whole queue would have to be read.
+    ///
+    /// # Errors
+    /// When there is no such statement.
+    pub fn local_statement(
+        &self,
+        job: JobId,
+        session: Option<&SessionId>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        self.read_one(job, session, Self::snapshot_of)
+    }
+
+    fn read_one(
+        &self,
+        job: JobId,
+        session: Option<&SessionId>,
+        snapshot: impl Fn(&Self, &Registry, &Arc<StatementRecord>) -> StatementSnapshot,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let ours = |record: &StatementRecord| session.is_none_or(|id| is_in_session(record, id));
+        let found = self.view(|registry| {
+            let record = registry.statement(job).filter(|record| ours(record))?;
+            Some(snapshot(self, registry, record))
+        });
+        found.ok_or_else(|| ServiceError::unknown_statement(job, session))
+    }
+}

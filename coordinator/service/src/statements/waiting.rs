@@ -1,0 +1,150 @@
+//! Finds out what statements wait for. For a queued statement, the reason comes from the registry and the state of the
+//! Spark endpoints. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
+//! a table, or for a core that Spark still uses for an ended statement.
+
+use std::collections::BTreeMap;
+
+use libra_proto::admin::{WaitReason, WaitingFor};
+use libra_proto::registry::{CleanupRecord, StatementRecord, StatementState};
+use libra_proto::types::{JobId, NodeId, SessionId};
+use libra_raft::registry::{self, Registry, holds_slot};
+
+use crate::Service;
+
+impl Service {
+    /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
+    /// only once.
+    pub(crate) fn waiting_for<'a>(
+        &self,
+        registry: &Registry,
+        records: impl IntoIterator<Item = &'a StatementRecord>,
+    ) -> BTreeMap<JobId, WaitingFor> {
+        let records: Vec<&StatementRecord> = records.into_iter().collect();
+        let queued = registry.waiting(records.iter().copied()).into_iter();
+        let queued = queued.map(|(job, waiting)| {
+            let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
+            let statement = registry.statement(job).filter(|_| !is_paused);
+            let defect = statement.and_then(|it| self.describe_defect(&it.endpoint));
+            let mut job_ids = Vec::new();
+            let reason = match waiting.reason {
+                registry::WaitReason::EarlierStatement(first) => {
+                    job_ids.push(first.to_string());
+                    WaitReason::EarlierStatement
+                }
+                registry::WaitReason::PoolPaused => WaitReason::PoolPaused,
+                _ if defect.is_some() => WaitReason::SparkUnreachable,
+                _ if self.is_endpoint_unreachable(registry, job) => WaitReason::SparkUnreachable,
+                registry::WaitReason::Slot => WaitReason::Slot,
+                registry::WaitReason::PoolLimit => WaitReason::PoolLimit,
+                registry::WaitReason::SessionStarting => WaitReason::SessionStarting,
+            };
+            let waiting_for = WaitingFor {
+                reason: reason.into(),
+                ahead: waiting.ahead,
+                message: defect.unwrap_or_default(),
+                job_ids,
+                ..WaitingFor::default()
+            };
+            (job, with_kept_slots(registry, job, waiting_for))
+        });
+        let running = records.into_iter();
+        let running = running.filter(|it| it.state() == StatementState::Running);
+        let running = running.filter_map(|record| {
+            let waiting_for = self
+                .waiting_for_table(registry, record)
+                .or_else(|| self.waiting_for_core(registry, record))?;
+            Some((JobId(record.job), waiting_for))
+        });
+        queued.chain(running).collect()
+    }
+
+    /// The table that a running statement waits for, with the statements that use the table. `None` if it waits for no
+    /// table.
+    fn waiting_for_table(
+        &self,
+        registry: &Registry,
+        statement: &StatementRecord,
+    ) -> Option<WaitingFor> {
+        let operation = self.spark_operation(&statement.endpoint, &statement.operation_id)?;
+        let wait = operation.waits_for.as_ref()?;
+        let jobs = registry.jobs_of_operations(&wait.operations);
+        Some(WaitingFor {
+            reason: WaitReason::Table.into(),
+            ahead: wait.operations.len() as u64,
+            table: wait.table.clone(),
+            job_ids: jobs.iter().map(JobId::to_string).collect(),
+            ..WaitingFor::default()
+        })
+    }
+
+    /// If a running statement has no core because Spark still computes ended statements, returns those statements.
+    fn waiting_for_core(
+        &self,
+        registry: &Registry,
+        statement: &StatementRecord,
+    ) -> Option<WaitingFor> {
+        if !holds_slot(statement) {
+            return None;
+        }
+        let has_tasks = |operation_id: &str| {
+            let operation = self.spark_operation(&statement.endpoint, operation_id);
+            operation.is_some_and(|operation| operation.running_tasks > 0)
+        };
+        let kept = registry.kept_slots(&statement.endpoint);
+        let job_ids = job_ids(kept.filter(|kept| has_tasks(&kept.operation_id)));
+        let waits = !job_ids.is_empty() && !has_tasks(&statement.operation_id);
+        waits.then(|| WaitingFor {
+            reason: WaitReason::SparkBusy.into(),
+            ahead: job_ids.len() as u64,
+            job_ids,
+            ..WaitingFor::default()
+        })
+    }
+
+    /// Whether the node that owns the statement's session cannot reach the session's Spark endpoint. If another node
+    /// is the owner, the answer is what that node has reported to the leader.
+    fn is_endpoint_unreachable(&self, registry: &Registry, job: JobId) -> bool {
+        let options = self.options();
+        let Some(statement) = registry.statement(job) else {
+            return false;
+        };
+        let session = statement.session_id.parse::<SessionId>().ok();
+        let session = session.and_then(|id| registry.session(&id));
+        let owner = NodeId(session.map_or(0, |session| session.owner_node));
+        let endpoint = statement.endpoint.as_str();
+        if owner == options.node_id {
+            return options.endpoints.is_up(endpoint) == Some(false);
+        }
+        let mut unreachable = self.unreachable().into_iter();
+        unreachable.any(|pair| pair.node_id == owner.0 && pair.endpoint == endpoint)
+    }
+}
+
+/// If a queued statement waits for a slot that ended statements still hold, adds their ids to `waiting_for`.
+fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> WaitingFor {
+    let Some(statement) = registry.statement(job) else {
+        return waiting_for;
+    };
+    let kept = registry.kept_slots(&statement.endpoint);
+    let job_ids = match waiting_for.reason() {
+        WaitReason::Slot => job_ids(kept),
+        WaitReason::PoolLimit => {
+            job_ids(registry.kept_slots_of_pool(&statement.endpoint, &statement.pool))
+        }
+        _ => Vec::new(),
+    };
+    if job_ids.is_empty() {
+        return waiting_for;
+    }
+    WaitingFor {
+        reason: WaitReason::SparkBusy.into(),
+        job_ids,
+        ..waiting_for
+    }
+}
+
+fn job_ids<'a>(cleanups: impl Iterator<Item = &'a CleanupRecord>) -> Vec<String> {
+    cleanups
+        .map(|cleanup| JobId(cleanup.job).to_string())
+        .collect()
+}

@@ -1,0 +1,143 @@
+//! Background tasks of a node.
+//!
+//! - `cleaner`: deletes old result files. `repair`: replaces lost copies of results.
+//! - `batches`: time limits, retention and files of batches.
+//! - `cut_off`: moves sessions to nodes that can reach their Spark server.
+//! - `session_moves`: continues sessions on other Spark servers when theirs has ended or is drained.
+//! - `probes`: health of the Spark endpoints and of the disk.
+//! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
+//! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
+//! - `usage`: records what ended statements have consumed. `rights`: commits grants, and records missing rights.
+//!
+//! **Invariant:** a node never goes on without one of these tasks. If a task panics or returns, the process ends, and
+//! its parent process starts it again.
+
+mod batches;
+mod cleaner;
+mod cut_off;
+mod event_log;
+mod first_token;
+mod leader_note;
+mod probes;
+mod read_limits;
+mod repair;
+mod rights;
+mod session_moves;
+mod usage;
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::ports::RegistryPort as _;
+use libra_proto::registry::{RelocateSession, command};
+use libra_service::{RaftRegistry, Service};
+use libra_storage::ResultStore;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
+use uuid::Uuid;
+
+use crate::bootstrap;
+
+pub(crate) use batches::clean as clean_batch_files;
+pub(crate) use batches::run as keep_batches;
+pub(crate) use cut_off::run as cut_off;
+pub(crate) use event_log::EventLog;
+pub(crate) use first_token::run as first_token;
+pub(crate) use leader_note::run as note_leadership;
+pub use probes::PortProbe;
+pub(crate) use probes::Probes;
+pub(crate) use read_limits::run as read_limits;
+pub(crate) use repair::run as repair;
+pub(crate) use rights::run as rights;
+pub(crate) use session_moves::run as move_sessions;
+pub(crate) use usage::run as record_usage;
+
+/// How often the state of the shared session is checked.
+const SHARED_SESSION_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The background tasks of a node. They end when this value is dropped.
+#[derive(Default)]
+pub(crate) struct BackgroundTasks(JoinSet<&'static str>);
+
+impl BackgroundTasks {
+    /// Starts a task that must never return.
+    pub(crate) fn spawn(
+        &mut self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.0.spawn(exit_on_panic(name, task.map(move |()| name)));
+    }
+
+    /// Waits until a task has returned, and returns its name.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub(crate) async fn ended(&mut self) -> &'static str {
+        match self.0.join_next().await {
+            Some(Ok(name)) => name,
+            // A panic has ended the process already, and only the shutdown of the runtime aborts a task.
+            Some(Err(_)) | None => std::future::pending().await,
+        }
+    }
+}
+
+pub(crate) fn start(
+    service: Service,
+    registry: RaftRegistry,
+    results: ResultStore,
+) -> BackgroundTasks {
+    let mut tasks = BackgroundTasks::default();
+    tasks.spawn("result-cleaner", cleaner::run(registry.clone(), results));
+    tasks.spawn("shared-session", keep_shared_session(registry, service));
+    tasks
+}
+
+/// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
+async fn keep_shared_session(registry: RaftRegistry, service: Service) {
+    let mut clock = interval(SHARED_SESSION_INTERVAL);
+    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        clock.tick().await;
+        if !registry.has_shared_session() {
+            continue;
+        }
+        let leaving = registry.shared_session_to_relocate();
+        if leaving.is_none() && registry.shared_session_is_live() {
+            continue;
+        }
+        let Ok(endpoint) = service.next_endpoint() else {
+            continue;
+        };
+        if let Some((session_id, epoch)) = leaving {
+            let relocate = RelocateSession {
+                session_id,
+                epoch,
+                endpoint,
+                spark_session_id: Uuid::new_v4().to_string(),
+            };
+            let relocate = command::Kind::RelocateSession(relocate);
+            let relocated = registry.propose(relocate).await;
+            tracing::debug!(?relocated, "shared session leaves a drained endpoint");
+            continue;
+        }
+        match bootstrap::ensure_shared_session(&registry, &endpoint).await {
+            Ok(()) => tracing::debug!("shared session reopened"),
+            Err(error) => tracing::warn!(%error, "cannot reopen the shared session"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::BackgroundTasks;
+
+    #[tokio::test]
+    async fn a_task_that_returns_is_noticed() {
+        let mut tasks = BackgroundTasks::default();
+        tasks.spawn("works", std::future::pending());
+        tasks.spawn("returns", async {});
+        assert_eq!(tasks.ended().await, "returns");
+    }
+}

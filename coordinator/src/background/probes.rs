@@ -1,0 +1,270 @@
+//! Health of the Spark endpoints and of the disk, for `/actuator/health`. New sessions go only to healthy endpoints.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use libra_actors::Dial;
+use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::spark::{Client, ClientOptions, Endpoint};
+use libra_config::Config;
+use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Time between two connection attempts to an endpoint.
+const PORT_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum duration of a connection attempt.
+const PORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often [`Probes::first_round`] checks whether all endpoints have been probed.
+const FIRST_ROUND_PAUSE: Duration = Duration::from_millis(20);
+/// Time between two calls that check whether the SparkContext of an endpoint runs.
+const CONTEXT_INTERVAL: Duration = Duration::from_secs(3);
+/// Maximum duration of a call that checks whether the SparkContext of an endpoint runs.
+const CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
+/// An endpoint that has not answered for this long counts as down, even if its port is open. A full garbage collection
+/// in Spark takes less time than this limit.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+const STOPPED: &str = "its SparkContext has stopped";
+const SILENT: &str = "Spark takes connections and answers nothing";
+/// With less free space, the disk is shown as down, and the registry refuses writes.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+
+/// Tries to connect to a port of a host.
+pub type PortProbe = fn(String, u16) -> BoxFuture<'static, PortState>;
+
+/// Checks the health of the Spark endpoints and of the disk in the background, until this value is dropped.
+pub(crate) struct Probes {
+    /// The components that `/actuator/health` shows.
+    pub(crate) health: Vec<Arc<dyn HealthProbe>>,
+    endpoints: Endpoints,
+    _tasks: [AbortOnDropHandle<()>; 2],
+}
+
+impl Probes {
+    /// Starts to probe the endpoints.
+    pub(crate) fn start(
+        config: &Config,
+        endpoints: Endpoints,
+        port_probe: PortProbe,
+        dial: Dial,
+    ) -> Self {
+        let disk = DiskProbe {
+            data_dir: config.node.data_dir.clone(),
+        };
+        let launches = config.launches();
+        let spark = SparkProbe {
+            endpoints: endpoints.clone(),
+            launches,
+        };
+        let ports = probe_ports(endpoints.clone(), launches, port_probe);
+        let ports = tokio::spawn(exit_on_panic("port-probe", ports));
+        let contexts = check_contexts(endpoints.clone(), launches, dial);
+        let contexts = tokio::spawn(exit_on_panic("spark-probe", contexts));
+        Self {
+            health: vec![Arc::new(spark), Arc::new(disk)],
+            endpoints,
+            _tasks: [ports, contexts].map(AbortOnDropHandle::new),
+        }
+    }
+
+    /// Waits until each endpoint has been probed once, but not longer than [`PORT_TIMEOUT`].
+    pub(crate) async fn first_round(&self) {
+        let deadline = Instant::now() + PORT_TIMEOUT;
+        let is_known = |name: &String| self.endpoints.is_up(name).is_some();
+        while !self.endpoints.names().iter().all(is_known) && Instant::now() < deadline {
+            sleep(FIRST_ROUND_PAUSE).await;
+        }
+    }
+}
+
+/// Shows which endpoints accept connections and run statements.
+struct SparkProbe {
+    endpoints: Endpoints,
+    /// True if sessions get Spark applications of their own. Then only endpoints with sessions are probed.
+    launches: bool,
+}
+
+impl HealthProbe for SparkProbe {
+    fn name(&self) -> &'static str {
+        "spark"
+    }
+
+    /// Up if at least one endpoint is up, or if Libra launches applications.
+    fn check(&self) -> ComponentHealth {
+        let mut health = ComponentHealth::default();
+        if self.launches {
+            let [applications, ready, standby] = self.endpoints.applications();
+            health.up = true;
+            health = health
+                .with("applications", applications)
+                .with("applicationsReady", ready)
+                .with("standbyReady", standby);
+        }
+        for name in probed_endpoints(&self.endpoints, self.launches) {
+            let up = self.endpoints.is_up(&name) == Some(true);
+            health.up |= up;
+            health = health.with(&name, if up { "UP" } else { "DOWN" });
+        }
+        health
+    }
+}
+
+fn probed_endpoints(endpoints: &Endpoints, launches: bool) -> Vec<String> {
+    if launches {
+        endpoints.in_use()
+    } else {
+        endpoints.names()
+    }
+}
+
+async fn probe_ports(endpoints: Endpoints, launches: bool, port_probe: PortProbe) {
+    let mut clock = interval(PORT_INTERVAL);
+    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        clock.tick().await;
+        let names = probed_endpoints(&endpoints, launches);
+        let probes = names
+            .iter()
+            .map(|name| probe_port(&endpoints, name, port_probe));
+        join_all(probes).await;
+    }
+}
+
+async fn probe_port(endpoints: &Endpoints, name: &str, port_probe: PortProbe) {
+    let (port, reason) = match endpoints.find(name) {
+        Ok(endpoint) => {
+            let probed = port_probe(endpoint.host().to_owned(), endpoint.port());
+            let port = timeout(PORT_TIMEOUT, probed).await;
+            (port.unwrap_or(PortState::Unreachable), None)
+        }
+        Err(reason) => (PortState::Unreachable, Some(reason)),
+    };
+    if endpoints.set_port(name, port) {
+        let up = port == PortState::Open;
+        tracing::info!(endpoint = name, up, reason, "Spark Connect endpoint");
+    }
+}
+
+/// Checks whether the SparkContext runs, on all endpoints that accept connections. Never returns.
+async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
+    let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
+    let mut clock = interval(CONTEXT_INTERVAL);
+    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        clock.tick().await;
+        let names = probed_endpoints(&endpoints, launches);
+        contexts.retain(|name, _| names.contains(name));
+        for name in names {
+            let connects = endpoints.accepts_connections(&name);
+            match endpoints.find(&name) {
+                Ok(endpoint) if connects => {
+                    let known = contexts.remove(&name);
+                    let known = known.filter(|it| it.client.endpoint() == endpoint.as_ref());
+                    let check = known.or_else(|| ContextCheck::new(&endpoint, dial));
+                    contexts.extend(check.map(|it| (name, it)));
+                }
+                _ => {
+                    // The Spark server has stopped or is restarting, so earlier checks of its SparkContext no longer
+                    // count.
+                    contexts.remove(&name);
+                    endpoints.set_dead(&name, None);
+                }
+            }
+        }
+        let checks = contexts.iter_mut();
+        join_all(checks.map(|(name, check)| check_context(&endpoints, name, check))).await;
+    }
+}
+
+async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextCheck) {
+    let defect = check.defect().await;
+    if endpoints.set_dead(name, defect.as_ref()) {
+        match defect {
+            Some(defect) => tracing::warn!(endpoint = name, "{}", defect.describe(name)),
+            None => tracing::info!(endpoint = name, up = true, "Spark Connect endpoint"),
+        }
+    }
+}
+
+/// Checks whether the SparkContext of one endpoint runs, and whether Libra can use the server.
+struct ContextCheck {
+    client: Client,
+    answered_at: Instant,
+    /// Whether sessions can be opened. That holds until the server is replaced, so it is not checked each time.
+    is_usable: bool,
+    /// Why they could not be opened at the last check.
+    unusable: Option<Defect>,
+}
+
+impl ContextCheck {
+    fn new(endpoint: &Endpoint, dial: Dial) -> Option<Self> {
+        let options = ClientOptions {
+            dial,
+            ..ClientOptions::default()
+        };
+        Some(Self {
+            client: Client::new(endpoint, options).ok()?,
+            answered_at: Instant::now(),
+            is_usable: false,
+            unusable: None,
+        })
+    }
+
+    /// Returns why the endpoint cannot run statements; `None` if it can.
+    async fn defect(&mut self) -> Option<Defect> {
+        let Ok(is_running) = self.client.has_context(CONTEXT_TIMEOUT).await else {
+            // Behind a proxy, this is the only sign of a restart.
+            self.is_usable = false;
+            let is_silent = self.answered_at.elapsed() > MAX_SILENCE;
+            let silent = is_silent.then(|| Defect::stopped(SILENT));
+            return silent.or_else(|| self.unusable.clone());
+        };
+        self.answered_at = Instant::now();
+        if !is_running {
+            return Some(Defect::stopped(STOPPED));
+        }
+        if !self.is_usable
+            && let Ok(unusable) = self.client.why_unusable(CONTEXT_TIMEOUT).await
+        {
+            self.is_usable = unusable.is_none();
+            self.unusable = unusable.map(Defect::from);
+        }
+        self.unusable.clone()
+    }
+}
+
+/// Shows the free space of the disk that holds the data directory.
+struct DiskProbe {
+    data_dir: PathBuf,
+}
+
+impl HealthProbe for DiskProbe {
+    fn name(&self) -> &'static str {
+        "disk"
+    }
+
+    fn check(&self) -> ComponentHealth {
+        let path = self.data_dir.display().to_string();
+        match rustix::fs::statvfs(&self.data_dir) {
+            Ok(stat) => {
+                let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+                let total = stat.f_blocks.saturating_mul(stat.f_frsize);
+                let health = ComponentHealth {
+                    up: free >= MIN_FREE_BYTES,
+                    ..Default::default()
+                };
+                health
+                    .with("path", path)
+                    .with("free", free)
+                    .with("total", total)
+                    .with("threshold", MIN_FREE_BYTES)
+            }
+            Err(error) => ComponentHealth::default()
+                .with("path", path)
+                .with("error", error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Commits the `GRANT` and `REVOKE` statements that run in Spark, and records missing rights, while this node is the
+//! leader.
+//!
+//! Spark cannot call Libra. So the leader polls for requests on each Spark server that runs statements.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::ports::RegistryPort as _;
+use libra_actors::spark::{Client, ClientOptions};
+use libra_service::{RaftRegistry, Service};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a server is still polled after its last statement, so that most requests are answered at once.
+const KEPT_FOR: Duration = Duration::from_secs(600);
+/// Pause after a failed call, for example if Spark has no plug-in.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// The task that polls a server, and the time when the server last ran statements.
+struct Server {
+    _task: AbortOnDropHandle<()>,
+    busy_at: Instant,
+}
+
+/// Answers requests and records missing rights. Never returns.
+pub(crate) async fn run(registry: RaftRegistry, service: Service, options: ClientOptions) {
+    let leadership = registry.leadership();
+    let mut servers: BTreeMap<String, Server> = BTreeMap::new();
+    let mut clock = interval(INTERVAL);
+    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let now = clock.tick().await;
+        if leadership.borrow().is_none() {
+            servers.clear();
+            continue;
+        }
+        let busy: Vec<String> =
+            registry.view(|registry| registry.busy_endpoints().map(str::to_owned).collect());
+        for name in busy {
+            let server = servers.entry(name).or_insert_with_key(|name| {
+                let task = answer_requests(service.clone(), name.clone(), options);
+                Server {
+                    _task: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
+                        "grant-requests",
+                        task,
+                    ))),
+                    busy_at: now,
+                }
+            });
+            server.busy_at = now;
+        }
+        servers.retain(|_, server| now.duration_since(server.busy_at) < KEPT_FOR);
+        service.record_missing_rights().await;
+    }
+}
+
+/// Answers the requests of one server. Never returns.
+async fn answer_requests(service: Service, name: String, options: ClientOptions) {
+    loop {
+        let endpoint = service.options().endpoints.of_session(&name).ok().flatten();
+        let client = endpoint.and_then(|endpoint| Client::new(&endpoint, options).ok());
+        if let Some(client) = client
+            && let Err(error) = answer_until_failure(&service, &client).await
+        {
+            tracing::debug!(endpoint = name, %error, "cannot ask Spark for grants");
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+async fn answer_until_failure(
+    service: &Service,
+    client: &Client,
+) -> Result<(), libra_actors::spark::SparkError> {
+    loop {
+        let Some(request) = client.grant_request().await? else {
+            continue;
+        };
+        let answer = service.commit_grant_request(&request).await;
+        client.answer_grant(&request.id, &answer).await?;
+    }
+}

@@ -1,0 +1,429 @@
+//! Continues sessions on other Spark servers, with the same state. A session moves when its server has ended, was
+//! restarted, or is drained.
+//!
+//! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
+//! run statements, so its sessions wait until an operator drains it.
+//!
+//! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use libra_actors::ports::{Proposed, RegistryPort, SessionView};
+use libra_actors::spark::{
+    Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
+    supports_operation_status,
+};
+use libra_proto::registry::{
+    Incarnation, NoteSessionState, ResetSession, SessionState, StatementRecord, command,
+};
+use libra_proto::sql::may_change_session;
+use libra_proto::types::JobId;
+use libra_service::{Endpoints, RaftRegistry, losses};
+use libra_storage::live::LiveStatuses;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+use uuid::Uuid;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a server must refuse connections before its sessions continue elsewhere.
+const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
+/// How long a drained server must be down before its sessions continue elsewhere without its help.
+const MIN_SILENCE: Duration = Duration::from_secs(10);
+/// The warm-up of a shared server is short, because users may already work there.
+const WARM_UP_ROUNDS: usize = 3;
+
+/// Moves this node's sessions to other Spark servers where necessary. Never returns.
+pub(crate) async fn run(
+    registry: RaftRegistry,
+    endpoints: Endpoints,
+    live: LiveStatuses,
+    options: ClientOptions,
+) {
+    let mut servers = Servers {
+        registry,
+        endpoints,
+        live,
+        options,
+        refusing: BTreeMap::new(),
+        silent: BTreeMap::new(),
+        warm: BTreeSet::new(),
+    };
+    let mut clock = interval(CHECK_INTERVAL);
+    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        clock.tick().await;
+        servers.check().await;
+    }
+}
+
+struct Servers {
+    registry: RaftRegistry,
+    endpoints: Endpoints,
+    live: LiveStatuses,
+    options: ClientOptions,
+    /// Endpoints that refuse connections, each with the time of the first refusal.
+    refusing: BTreeMap<String, Instant>,
+    /// Endpoints that give no answer or run nothing, each with the start time of its outage.
+    silent: BTreeMap<String, Instant>,
+    /// Endpoints that were warmed up since they last refused connections.
+    warm: BTreeSet<String>,
+}
+
+impl Servers {
+    async fn check(&mut self) {
+        let now: BTreeSet<String> = self.endpoints.refusing().into_iter().collect();
+        self.warm.retain(|name| !now.contains(name));
+        let back = |name: &String| !now.contains(name) && self.endpoints.accepts_connections(name);
+        let returned: Vec<String> = self
+            .refusing
+            .keys()
+            .filter(|it| back(it))
+            .cloned()
+            .collect();
+        self.refusing.retain(|name, _| !returned.contains(name));
+        for endpoint in returned {
+            self.continue_restarted(&endpoint).await;
+        }
+        for endpoint in now {
+            let since = self
+                .refusing
+                .entry(endpoint.clone())
+                .or_insert_with(Instant::now);
+            if since.elapsed() >= MIN_REFUSAL
+                && let Some(other) = self.endpoints.other_than(&endpoint)
+            {
+                let reason = format!("the Spark server at {endpoint} has ended");
+                for view in self.sessions(&endpoint) {
+                    self.continue_session(&view, &other, &reason).await;
+                }
+                self.end_left_behind(&endpoint, &reason).await;
+            }
+        }
+        let down: BTreeSet<String> = self.endpoints.down().collect();
+        self.silent.retain(|name, _| down.contains(name));
+        for endpoint in down {
+            self.silent.entry(endpoint).or_insert_with(Instant::now);
+        }
+        self.warm_up_one().await;
+        let drained = self
+            .registry
+            .endpoints()
+            .into_iter()
+            .filter(|endpoint| endpoint.draining);
+        for endpoint in drained {
+            self.empty(&endpoint.name).await;
+        }
+    }
+
+    fn client(&self, endpoint: &str) -> Option<Client> {
+        let endpoint = self.endpoints.find(endpoint).ok()?;
+        Client::new(&endpoint, self.options).ok()
+    }
+
+    /// This node's sessions that are on the endpoint and whose state Libra keeps.
+    fn all_sessions(&self, endpoint: &str) -> Vec<SessionView> {
+        let owned = self.registry.owned_sessions();
+        let views = owned.iter().filter_map(|id| self.registry.session(id));
+        let is_kept = |SessionView { session, .. }: &SessionView| {
+            session.endpoint == endpoint
+                && session.keeps_state
+                && matches!(session.state(), SessionState::Starting | SessionState::Open)
+        };
+        views.filter(is_kept).collect()
+    }
+
+    /// Like [`Self::all_sessions`], but without open sessions that have runners. A runner knows whether Spark has received
+    /// its statement, and moves the session itself.
+    fn sessions(&self, endpoint: &str) -> Vec<SessionView> {
+        let mut views = self.all_sessions(endpoint);
+        views.retain(|view| {
+            let has_runners = running_here(view).any(|it| it.forwarded.is_none());
+            view.session.state() == SessionState::Starting || !has_runners
+        });
+        views
+    }
+
+    /// Continues the sessions of a server that is reachable again. Checks only one session per Spark application: if
+    /// Spark has lost that session, it has lost all sessions of the application.
+    async fn continue_restarted(&self, endpoint: &str) {
+        let Some(client) = self.client(endpoint) else {
+            return;
+        };
+        let mut applications = BTreeMap::new();
+        for view in self.sessions(endpoint) {
+            let Some(incarnation) = &view.session.incarnation else {
+                continue;
+            };
+            let lost = match applications.get(&incarnation.app_id) {
+                Some(lost) => *lost,
+                None => {
+                    let lost = is_lost(&client, incarnation).await;
+                    applications.insert(incarnation.app_id.clone(), lost);
+                    lost
+                }
+            };
+            if lost {
+                let reason = format!("the Spark server at {endpoint} was restarted");
+                self.continue_session(&view, endpoint, &reason).await;
+            }
+        }
+    }
+
+    /// Moves each session away from a drained endpoint. A session stays if it would lose state.
+    /// If the server is down, all sessions move, and keep the state that Libra has recorded.
+    async fn empty(&self, endpoint: &str) {
+        let Some(other) = self.endpoints.other_than(endpoint) else {
+            return;
+        };
+        if self
+            .silent
+            .get(endpoint)
+            .is_some_and(|since| since.elapsed() >= MIN_SILENCE)
+        {
+            let reason = format!("{endpoint} gives no answer, and is drained");
+            for view in self.all_sessions(endpoint) {
+                self.continue_session(&view, &other, &reason).await;
+            }
+            return self.end_left_behind(endpoint, &reason).await;
+        }
+        let Some(client) = self
+            .client(endpoint)
+            .filter(|_| self.endpoints.accepts_connections(endpoint))
+        else {
+            return;
+        };
+        let views = self.all_sessions(endpoint);
+        let can_move = |view: &&SessionView| {
+            let incarnation = view.session.incarnation.as_ref();
+            let can_ask = incarnation.is_some_and(supports_operation_status);
+            losses(&view.session, view.state.as_deref()).is_empty()
+                && running_here(view).all(|it| can_ask && self.can_be_left_behind(it))
+        };
+        for view in views.iter().filter(can_move) {
+            if let Some(incarnation) = &view.session.incarnation {
+                self.leave(view, &client.session(incarnation), &other).await;
+            }
+        }
+    }
+
+    fn can_be_left_behind(&self, statement: &StatementRecord) -> bool {
+        let status = self.live.status(JobId(statement.job));
+        can_be_left_behind(statement, status.waits_for_reader)
+    }
+
+    /// Moves a session to the endpoint `to`, while its old server still works. If the move is not possible now, the
+    /// session continues where it is.
+    async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str) {
+        let reset = async {
+            self.take_last_state(view, spark).await.then_some(())?;
+            let reason = format!("{} is drained", view.session.endpoint);
+            Some(ResetSession {
+                is_drain: true,
+                left_behind: self.received_statements(view, spark).await?,
+                ..reset_of(view, to, &reason)
+            })
+        };
+        let left = match reset.await {
+            Some(reset) => {
+                let is_idle = reset.left_behind.is_empty();
+                self.propose(reset).await.then_some(is_idle)
+            }
+            None => None,
+        };
+        let answer = match left {
+            Some(true) => spark.release_session().await,
+            // The statements need the old Spark session. Spark closes it when it has been idle for long.
+            Some(false) => Ok(()),
+            None => spark
+                .hand_over(view.state.as_deref(), false)
+                .await
+                .map(drop),
+        };
+        if let Err(error) = answer {
+            tracing::debug!(session_id = view.session.session_id, %error, "left in Spark");
+        }
+    }
+
+    /// The running statements that Spark has received before it began to refuse the session's calls. `None` if one of
+    /// them cannot be left behind, or if Spark does not say which it has received.
+    async fn received_statements(
+        &self,
+        view: &SessionView,
+        spark: &SparkSession,
+    ) -> Option<Vec<u64>> {
+        // Statements may have started since `view` was read.
+        let view = self
+            .registry
+            .session(&view.session.session_id.parse().ok()?)?;
+        let statements: Vec<_> = running_here(&view).collect();
+        let answers = join_all(statements.iter().map(|it| has_received(spark, it))).await;
+        let mut received = Vec::new();
+        for (statement, answer) in statements.into_iter().zip(answers) {
+            if answer? {
+                self.can_be_left_behind(statement).then_some(())?;
+                received.push(statement.job);
+            }
+        }
+        Some(received)
+    }
+
+    /// Ends the statements that this node's sessions have left behind on a server that is now lost.
+    async fn end_left_behind(&self, endpoint: &str, reason: &str) {
+        for id in self.registry.owned_sessions() {
+            let Some(view) = self.registry.session(&id) else {
+                continue;
+            };
+            let mut running = view.running.iter();
+            if let Some(lost) =
+                running.find(|it| it.left_behind_in.is_some() && it.endpoint == endpoint)
+            {
+                let reset = ResetSession {
+                    old_spark_session_id: lost.spark_session_id.clone(),
+                    ..reset_of(&view, "", reason)
+                };
+                self.propose(reset).await;
+            }
+        }
+    }
+
+    /// Records the session's latest state changes, and tells its server to refuse further calls for the session.
+    async fn take_last_state(&self, view: &SessionView, spark: &SparkSession) -> bool {
+        let changes = spark.hand_over(view.state.as_deref(), true).await;
+        let Ok(change) = changes else {
+            return false;
+        };
+        let known = view.state.as_ref().map_or(0, |state| state.last);
+        if change.last == known {
+            return true;
+        }
+        let note = command::Kind::NoteSessionState(NoteSessionState {
+            session_id: view.session.session_id.clone(),
+            change: Some(change),
+        });
+        matches!(self.registry.propose(note).await, Proposed::Applied(_))
+    }
+
+    /// Continues a session on the endpoint `to`, because its server is lost.
+    async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
+        self.propose(reset_of(view, to, reason)).await;
+    }
+
+    /// Returns whether the registry has applied the command. If not, the next check tries again.
+    async fn propose(&self, reset: ResetSession) -> bool {
+        let session_id = reset.session_id.clone();
+        let proposed = self
+            .registry
+            .propose(command::Kind::ResetSession(reset))
+            .await;
+        let is_applied = matches!(proposed, Proposed::Applied(_));
+        if !is_applied {
+            tracing::debug!(session_id, ?proposed, "session not moved");
+        }
+        is_applied
+    }
+
+    /// Prepares one Spark server to take over sessions. Only the leader does this, and only if there are several servers.
+    async fn warm_up_one(&mut self) {
+        let leads = self.registry.leadership().borrow().is_some();
+        let names = self.endpoints.names();
+        let is_cold =
+            |name: &&String| !self.warm.contains(*name) && self.endpoints.is_up(name) == Some(true);
+        let Some(cold) = names
+            .iter()
+            .find(is_cold)
+            .filter(|_| leads && names.len() > 1)
+        else {
+            return;
+        };
+        self.warm.insert(cold.clone());
+        if let Some(client) = self.client(cold) {
+            let endpoint = cold.clone();
+            tokio::spawn(async move {
+                let warm = client.warm_up(WARM_UP_ROUNDS).await;
+                tracing::debug!(endpoint, ?warm, "first statements of a Spark server");
+            });
+        }
+    }
+}
+
+/// The command that continues the session in a new Spark session on the endpoint `to`.
+fn reset_of(view: &SessionView, to: &str, reason: &str) -> ResetSession {
+    ResetSession {
+        session_id: view.session.session_id.clone(),
+        epoch: view.session.epoch,
+        old_spark_session_id: view.session.spark_session_id.clone(),
+        new_spark_session_id: Uuid::new_v4().to_string(),
+        reason: reason.to_owned(),
+        endpoint: to.to_owned(),
+        ..ResetSession::default()
+    }
+}
+
+/// The session's statements that run in its present Spark session.
+fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
+    let running = view.running.iter().map(AsRef::as_ref);
+    running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
+}
+
+/// Whether the statement can end on the old server while its session continues on the new one.
+/// `waits_for_reader` is true if the statement's rows go straight to a reader.
+fn can_be_left_behind(statement: &StatementRecord, waits_for_reader: bool) -> bool {
+    match &statement.forwarded {
+        Some(forwarded) => forwarded.leaves_session_unchanged,
+        // A move restarts the statement's runner. Rows that go straight to a reader are not stored, and would be lost.
+        None => !may_change_session(&statement.code) && !waits_for_reader,
+    }
+}
+
+/// Whether Spark has received the statement; `None` if Spark does not say.
+async fn has_received(spark: &SparkSession, statement: &StatementRecord) -> Option<bool> {
+    let is_known = async || {
+        let state = spark.status(&statement.operation_id).await.ok()??;
+        Some(state != OperationState::Unknown)
+    };
+    if is_known().await? {
+        return Some(true);
+    }
+    // It may have arrived just before the refusals began.
+    sleep(MAX_OPERATION_START_TIME).await;
+    is_known().await
+}
+
+/// Whether Spark no longer has the session.
+async fn is_lost(client: &Client, incarnation: &Incarnation) -> bool {
+    let answer = client.session(incarnation).keep_alive().await;
+    answer.is_err_and(|error| {
+        use SparkErrorKind::{SessionChanged, SessionClosed, SessionNotFound};
+        matches!(error.kind, SessionChanged | SessionClosed | SessionNotFound)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use libra_proto::registry::Forwarded;
+
+    use super::*;
+
+    #[test]
+    fn only_statements_that_leave_their_session_unchanged_are_left_behind() {
+        let sql = |code: &str| StatementRecord {
+            code: code.to_owned(),
+            ..StatementRecord::default()
+        };
+        assert!(can_be_left_behind(&sql("INSERT INTO t VALUES (1)"), false));
+        assert!(!can_be_left_behind(&sql("SET a = 1"), false));
+        assert!(!can_be_left_behind(&sql("SELECT 1"), true));
+        for leaves_session_unchanged in [true, false] {
+            let forwarded = Forwarded {
+                leaves_session_unchanged,
+                ..Forwarded::default()
+            };
+            let call = StatementRecord {
+                forwarded: Some(Box::new(forwarded)),
+                ..StatementRecord::default()
+            };
+            assert_eq!(can_be_left_behind(&call, true), leaves_session_unchanged);
+        }
+    }
+}

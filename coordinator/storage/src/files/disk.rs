@@ -1,0 +1,183 @@
+//! The files on this node's disk: `logs/<two hex digits>/batch-<number>.log` and `contents/<SHA-256>`. All functions
+//! block.
+//!
+//! **Invariant:** files with other names are never listed and never removed, except for incomplete ones.
+
+use std::fs::{self, DirEntry, File, OpenOptions};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use libra_proto::types::BatchId;
+use tempfile::{NamedTempFile, TempPath};
+
+use super::{BatchFileError, BatchFileKey, StoredBatchFile, hex};
+
+const LOGS: &str = "logs";
+const CONTENTS: &str = "contents";
+/// Ending of files that are not complete yet.
+const PART: &str = ".part";
+/// An incomplete file that is at least this old was left behind by a process that has ended.
+const MAX_PART_AGE: Duration = Duration::from_hours(24);
+/// Number of folders for logs, so that no folder has too many files.
+const FOLDERS: u64 = 256;
+/// Length of a content's name: a SHA-256 in hex.
+const HEX_DIGITS: usize = 64;
+
+pub(super) fn path(dir: &Path, key: &BatchFileKey) -> PathBuf {
+    match key {
+        BatchFileKey::Log(batch) => {
+            let folder = format!("{:02x}", batch.0 % FOLDERS);
+            dir.join(LOGS).join(folder).join(format!("{batch}.log"))
+        }
+        BatchFileKey::Content(sha256) => dir.join(CONTENTS).join(hex(sha256)),
+    }
+}
+
+fn key_of(name: &str) -> Option<BatchFileKey> {
+    if let Some(batch) = name.strip_suffix(".log") {
+        return batch.parse::<BatchId>().ok().map(BatchFileKey::Log);
+    }
+    let digits = Some(name).filter(|it| it.len() == HEX_DIGITS && it.is_ascii())?;
+    let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).ok();
+    let sha256: Option<Vec<u8>> = (0..HEX_DIGITS).step_by(2).map(byte).collect();
+    sha256.map(BatchFileKey::Content)
+}
+
+/// Creates the folder of a file, if it does not exist. The folder is then durable.
+fn create_folder(folder: &Path) -> io::Result<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(folder)?;
+    let parents = folder.ancestors().skip(1).take(3);
+    parents.filter(|it| it.is_dir()).try_for_each(sync)
+}
+
+fn sync(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+/// See [`super::BatchFiles::append`]. Concurrent calls do no harm, because they all get their bytes from the same
+/// batch's output.
+pub(super) fn append(path: &Path, offset: u64, data: &[u8]) -> Result<u64, BatchFileError> {
+    let mut options = OpenOptions::new();
+    let options = options.write(true).create(true).truncate(false);
+    let file = match options.open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            path.parent().map_or(Ok(()), create_folder)?;
+            options.open(path)?
+        }
+        opened => opened?,
+    };
+    let length = file.metadata()?.len();
+    if offset > length {
+        return Err(BatchFileError::Gap { length });
+    }
+    let known = usize::try_from(length - offset).unwrap_or(usize::MAX);
+    let Some(new) = data.get(known..).filter(|new| !new.is_empty()) else {
+        return Ok(length);
+    };
+    file.write_all_at(new, length)?;
+    file.sync_data()?;
+    if length == 0 {
+        path.parent().map_or(Ok(()), sync)?;
+    }
+    Ok(length + new.len() as u64)
+}
+
+pub(super) fn length(path: &Path) -> io::Result<Option<u64>> {
+    match fs::metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        found => Ok(Some(found?.len())),
+    }
+}
+
+pub(super) fn read(path: &Path, from: u64, max: u64) -> io::Result<(Bytes, u64)> {
+    let mut file = match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok((Bytes::new(), 0)),
+        opened => opened?,
+    };
+    let length = file.metadata()?.len();
+    if from >= length {
+        return Ok((Bytes::new(), length));
+    }
+    file.seek(SeekFrom::Start(from))?;
+    let mut data = Vec::new();
+    file.take(max.min(length - from)).read_to_end(&mut data)?;
+    Ok((data.into(), length))
+}
+
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Lists all files. Also removes incomplete ones that are old.
+pub(super) fn list(dir: &Path) -> io::Result<Vec<StoredBatchFile>> {
+    let mut files = Vec::new();
+    for folder in entries(&dir.join(LOGS))? {
+        files.extend(entries(&folder.path())?);
+    }
+    files.extend(entries(&dir.join(CONTENTS))?);
+    let mut stored = Vec::new();
+    for file in files {
+        let Ok(metadata) = file.metadata() else {
+            continue;
+        };
+        let age = metadata.modified()?.elapsed().unwrap_or_default();
+        let name = file.file_name();
+        let name = name.to_str().unwrap_or_default();
+        if let Some(key) = key_of(name) {
+            let length = metadata.len();
+            stored.push(StoredBatchFile { key, length, age });
+        } else if name.ends_with(PART) && age > MAX_PART_AGE {
+            remove(&file.path())?;
+        }
+    }
+    Ok(stored)
+}
+
+fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
+    match fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed?.collect(),
+    }
+}
+
+/// The content of an upload that is not complete yet. Dropping this value removes the file.
+#[derive(Debug)]
+pub(super) struct Part {
+    file: File,
+    path: TempPath,
+}
+
+impl Part {
+    pub(super) fn create(dir: &Path) -> io::Result<Self> {
+        let folder = dir.join(CONTENTS);
+        create_folder(&folder)?;
+        let file = tempfile::Builder::new().suffix(PART).tempfile_in(folder)?;
+        let (file, path) = NamedTempFile::into_parts(file);
+        Ok(Self { file, path })
+    }
+
+    /// The open file.
+    pub(super) fn file(&self) -> io::Result<File> {
+        self.file.try_clone()
+    }
+
+    /// Makes the file durable, and gives it its final name.
+    pub(super) fn finish(self, path: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        self.path.persist(path).map_err(|error| error.error)?;
+        path.parent().map_or(Ok(()), sync)
+    }
+}
+
+pub(super) fn write(mut file: &File, data: &[u8]) -> io::Result<()> {
+    file.write_all(data)
+}

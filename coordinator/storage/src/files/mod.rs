@@ -1,0 +1,247 @@
+//! The files of batches: the output of each batch, and the contents of files that users have uploaded.
+//!
+//! - `disk`: the files below `<data-dir>/batches/`.
+//! - `remote`: reads files from other nodes, and copies them.
+//!
+//! **Invariant:** a content gets its final name, its SHA-256, only when it is complete and durable. A log is durable up
+//! to the length that it reports.
+
+mod disk;
+mod remote;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use libra_proto::peer::BatchFileId;
+use libra_proto::peer::batch_file_id::Kind;
+use libra_proto::types::BatchId;
+use sha2::{Digest as _, Sha256};
+use thiserror::Error;
+
+use crate::peer::PeerError;
+use crate::store::ResultStore;
+use disk::Part;
+
+/// Maximum number of bytes that one call reads.
+pub const MAX_READ_BYTES: u64 = 1 << 20;
+
+/// A file of a batch.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum BatchFileKey {
+    /// The output of a batch.
+    Log(BatchId),
+    /// The content of an uploaded file, by its SHA-256.
+    Content(Vec<u8>),
+}
+
+impl fmt::Display for BatchFileKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Log(batch) => write!(f, "the log of {batch}"),
+            Self::Content(sha256) => write!(f, "the content {}", hex(sha256)),
+        }
+    }
+}
+
+impl BatchFileKey {
+    fn to_message(&self) -> BatchFileId {
+        let kind = match self {
+            Self::Log(batch) => Kind::Batch(batch.0),
+            Self::Content(sha256) => Kind::Sha256(sha256.clone().into()),
+        };
+        BatchFileId { kind: Some(kind) }
+    }
+
+    /// The key in a message of another node; `None` if the message names no file.
+    pub(crate) fn of_message(message: Option<BatchFileId>) -> Option<Self> {
+        match message?.kind? {
+            Kind::Batch(batch) => Some(Self::Log(BatchId(batch))),
+            Kind::Sha256(sha256) => Some(Self::Content(sha256.to_vec())),
+        }
+    }
+}
+
+/// A file of a batch cannot be read or written.
+#[derive(Debug, Error)]
+pub enum BatchFileError {
+    #[error("the disk failed")]
+    Io(#[from] io::Error),
+    #[error("another node failed")]
+    Peer(#[from] PeerError),
+    /// No node that can be reached has the file, or this part of it.
+    #[error("no node has {file}")]
+    Nowhere { file: String },
+    /// The received bytes are not those of the file.
+    #[error("received other bytes than those of {file}")]
+    Damaged { file: String },
+    /// The new bytes would leave a gap, because this node's log has only `length` bytes.
+    #[error("the log has only {length} bytes here")]
+    Gap { length: u64 },
+}
+
+/// A file in the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredBatchFile {
+    pub key: BatchFileKey,
+    pub length: u64,
+    /// Time since the last write.
+    pub age: Duration,
+}
+
+/// The files of batches on this node, and those of other nodes. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct BatchFiles {
+    store: ResultStore,
+    dir: PathBuf,
+}
+
+impl ResultStore {
+    /// The files of batches. Their folder is next to the results folder.
+    pub fn batch_files(&self) -> BatchFiles {
+        BatchFiles {
+            store: self.clone(),
+            dir: self.dir().with_file_name("batches"),
+        }
+    }
+}
+
+impl BatchFiles {
+    /// Appends bytes to a log. `offset` is their position in the whole output. Bytes that the log already has are
+    /// skipped. Returns the new length, which is durable.
+    ///
+    /// # Errors
+    /// When bytes before `offset` are missing, or the disk fails.
+    pub async fn append(
+        &self,
+        batch: BatchId,
+        offset: u64,
+        data: Bytes,
+    ) -> Result<u64, BatchFileError> {
+        let path = disk::path(&self.dir, &BatchFileKey::Log(batch));
+        self.write(move || disk::append(&path, offset, &data))
+            .await?
+    }
+
+    /// Starts to store the content of an uploaded file.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn upload(&self) -> Result<Upload, BatchFileError> {
+        let dir = self.dir.clone();
+        let part = self.write(move || Part::create(&dir)).await??;
+        Ok(Upload {
+            files: self.clone(),
+            part,
+            hash: Sha256::new(),
+            length: 0,
+        })
+    }
+
+    /// Length of a file on this node; `None` if it is not here.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn length_here(&self, key: &BatchFileKey) -> Result<Option<u64>, BatchFileError> {
+        let path = disk::path(&self.dir, key);
+        let reading = self.store.reads().run(move || disk::length(&path)).await;
+        Ok(reading.map_err(io::Error::other)??)
+    }
+
+    /// Reads at most `max` bytes of a file on this node. Returns the bytes and the file's length. Returns no bytes at
+    /// the end of the file, or if this node does not have the file.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn read_here(
+        &self,
+        key: &BatchFileKey,
+        from: u64,
+        max: u64,
+    ) -> Result<(Bytes, u64), BatchFileError> {
+        let path = disk::path(&self.dir, key);
+        let max = max.min(MAX_READ_BYTES);
+        let reading = self.store.reads();
+        let read = reading.run(move || disk::read(&path, from, max)).await;
+        Ok(read.map_err(io::Error::other)??)
+    }
+
+    /// All files on this node, in no particular order.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn list(&self) -> Result<Vec<StoredBatchFile>, BatchFileError> {
+        let dir = self.dir.clone();
+        let listed = self.store.reads().run(move || disk::list(&dir)).await;
+        Ok(listed.map_err(io::Error::other)??)
+    }
+
+    /// Removes a file from this node.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn remove(&self, key: &BatchFileKey) -> Result<(), BatchFileError> {
+        let path = disk::path(&self.dir, key);
+        Ok(self.write(move || disk::remove(&path)).await??)
+    }
+
+    async fn write<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, BatchFileError> {
+        let written = self.store.writes().run(work).await;
+        Ok(written.map_err(io::Error::other)?)
+    }
+}
+
+/// A content that is being stored. Dropping it removes the incomplete file.
+#[derive(Debug)]
+pub struct Upload {
+    files: BatchFiles,
+    part: Part,
+    hash: Sha256,
+    length: u64,
+}
+
+impl Upload {
+    /// Adds the next bytes.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn write(&mut self, data: Bytes) -> Result<(), BatchFileError> {
+        self.hash.update(&data);
+        self.length += data.len() as u64;
+        let file = self.part.file()?;
+        self.files
+            .write(move || disk::write(&file, &data))
+            .await??;
+        Ok(())
+    }
+
+    /// Number of bytes so far.
+    pub fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// Completes the file. Returns the SHA-256 of its content, which is durable now.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn finish(self) -> Result<Vec<u8>, BatchFileError> {
+        let Self {
+            files, part, hash, ..
+        } = self;
+        let sha256 = hash.finalize().to_vec();
+        let path = disk::path(&files.dir, &BatchFileKey::Content(sha256.clone()));
+        files.write(move || part.finish(&path)).await??;
+        Ok(sha256)
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,356 @@
+//! Asks other nodes for statements that are missing in this node's history. Statements are missing if the node was
+//! down, is new, or had a damaged file.
+//!
+//! To compare two histories, the ids of the statements are divided into blocks. For each block, this node sends a
+//! summary: the number of its statements, and a checksum of their ids. The other node answers with its statements of
+//! all blocks in which the summaries differ.
+//!
+//! In the same way, a node takes the daily sums of usage from other nodes that have counted more. So a node with a new
+//! disk also gets the usage of statements that are no longer in any history.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_config::cluster_settings::EffectiveConfig;
+use libra_proto::peer::{CountedDay, HistoryBlock, ReadHistoryRequest, ReadHistoryResponse};
+use libra_proto::registry::{BatchRecord, UsageDay};
+use libra_proto::types::NodeId;
+use libra_raft::Handle;
+use prost::Message;
+use rusqlite::params;
+use thiserror::Error;
+use tokio::time::sleep;
+
+use super::batches::MissingBatches;
+use super::store::{History, HistoryError, decode};
+use super::sums;
+use crate::peer::{PeerError, Peers, next_within};
+
+/// Interval between two requests to the same node, and the timeout for each message of the response.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum age of the statements that two nodes compare. The nodes may not have written newer statements to their
+/// history yet.
+const MIN_AGE_MS: u64 = 10_000;
+/// Number of statement ids in a block.
+const JOBS_PER_BLOCK: u64 = 4_096;
+/// Maximum number of statements that are read or written in one transaction.
+const MAX_BATCH: usize = 200;
+const MAX_BATCH_BYTES: usize = 1 << 20;
+
+#[derive(Debug, Error)]
+enum ExchangeError {
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+}
+
+/// Regularly removes the oldest statements from the history, as far as the limits in the settings require it. Also
+/// asks other nodes for statements that this node's history lacks. Never returns. `now_ms` returns the registry's
+/// time, in milliseconds since the Unix epoch.
+pub async fn exchange(
+    settings: EffectiveConfig,
+    now_ms: impl Fn() -> u64 + Send,
+    raft: Handle,
+    history: History,
+    peers: Peers,
+) {
+    loop {
+        let kept = settings.config().history.clone();
+        let now_ms = now_ms();
+        let kept_ms = u64::try_from(kept.time.as_millis()).unwrap_or(u64::MAX);
+        let since_ms = now_ms.saturating_sub(kept_ms);
+        // After a restart, all ended statements and batches of the registry are written to the history again. They
+        // would be counted twice if the history had already removed them.
+        let kept_from_ms = raft.view(|registry| {
+            let statement = registry.first_ended().map(|(ended_ms, _)| ended_ms);
+            let ended_ms = statement.into_iter().chain(registry.first_ended_batch());
+            ended_ms.min().unwrap_or(now_ms)
+        });
+        if let Err(error) = history.trim(since_ms, kept.statements, kept_from_ms).await {
+            tracing::warn!(%error, "old statements are not removed from the history");
+        }
+        for node in peers.others() {
+            let from_node = node.node_id;
+            let request = ReadHistoryRequest {
+                since_ms,
+                until_ms: now_ms.saturating_sub(MIN_AGE_MS),
+                ..ReadHistoryRequest::default()
+            };
+            match fetch(&history, &peers, from_node, request, kept.statements).await {
+                Ok(0) => {}
+                Ok(entries) => {
+                    tracing::info!(entries, %from_node, "history completed");
+                }
+                Err(error) => tracing::debug!(%error, %from_node, "the history is not compared"),
+            }
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Fetches the statements that are in the history of `node`, but not in this node's history. Returns their number.
+/// `max` is the maximum number of statements in the history.
+async fn fetch(
+    history: &History,
+    peers: &Peers,
+    node: NodeId,
+    mut request: ReadHistoryRequest,
+    max: u32,
+) -> Result<usize, ExchangeError> {
+    request.first_job = history.oldest_if_full(max).await?;
+    request.blocks = history.blocks(request.clone()).await?;
+    request.wants_usage = true;
+    request.counted_days = history.final_days().await?;
+    request.wants_batches = true;
+    request.batch_blocks = history.batch_blocks(request.clone()).await?;
+    let mut incoming = peers.read_history(node, request).await?;
+    let (mut batch, mut n_added) = (Vec::new(), 0);
+    loop {
+        let next = next_within(node, INTERVAL, &mut incoming).await?;
+        let is_last = next.is_none();
+        batch.extend(next);
+        if is_last || batch.len() == MAX_BATCH {
+            n_added += history.add(std::mem::take(&mut batch)).await?;
+        }
+        if is_last {
+            return Ok(n_added);
+        }
+    }
+}
+
+/// The entries that another node may lack. They are read from the history in parts: first the daily sums, then the
+/// statements ordered by id, then the batches.
+#[derive(Debug)]
+pub struct MissingEntries {
+    history: History,
+    request: ReadHistoryRequest,
+    days: VecDeque<u64>,
+    blocks: VecDeque<u64>,
+    /// Id from which to continue. Statements with smaller ids are not returned.
+    next_job: u64,
+    batches: MissingBatches,
+}
+
+impl MissingEntries {
+    /// Reads the next entries. Returns an empty list after the last one.
+    ///
+    /// # Errors
+    /// When the history cannot be read.
+    pub async fn next(&mut self) -> Result<Vec<ReadHistoryResponse>, HistoryError> {
+        if let Some(day) = self.days.pop_front() {
+            let usage = self.history.usage_of(day).await?;
+            return Ok(vec![ReadHistoryResponse {
+                usage_day: usage.encode_to_vec().into(),
+                ..ReadHistoryResponse::default()
+            }]);
+        }
+        while let Some(block) = self.blocks.front() {
+            let end = (block + 1) * JOBS_PER_BLOCK;
+            let from = self.next_job.max(block * JOBS_PER_BLOCK);
+            let (last, statements) = self
+                .history
+                .between(self.request.clone(), from, end)
+                .await?;
+            if !statements.is_empty() {
+                self.next_job = last + 1;
+                return Ok(statements);
+            }
+            self.blocks.pop_front();
+        }
+        self.batches.next(&self.history, &self.request).await
+    }
+}
+
+/// Returns the numbers of the blocks whose summaries differ between this node and the other node.
+fn differing(ours: Vec<HistoryBlock>, theirs: Vec<HistoryBlock>) -> VecDeque<u64> {
+    let theirs: BTreeMap<u64, HistoryBlock> = theirs
+        .into_iter()
+        .map(|block| (block.number, block))
+        .collect();
+    let differing = ours.into_iter();
+    let differing = differing.filter(|block| theirs.get(&block.number) != Some(block));
+    differing.map(|block| block.number).collect()
+}
+
+impl History {
+    /// Returns the statements that the requesting node may lack. `request.blocks` has that node's summary of each
+    /// block: the number of statements, and a checksum of their ids. If this node's summary of a block differs,
+    /// returns all of this node's statements in that block. Also returns the sums of the days in which this node has
+    /// counted more than `request.counted_days` says.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub(crate) async fn missing(
+        &self,
+        mut request: ReadHistoryRequest,
+    ) -> Result<MissingEntries, HistoryError> {
+        let counted = std::mem::take(&mut request.counted_days).into_iter();
+        let counted: BTreeMap<u64, (u64, u64)> = counted
+            .map(|day| (day.day, (day.statements, day.tasks)))
+            .collect();
+        let mut days = VecDeque::new();
+        if request.wants_usage {
+            let own = self.final_days().await?.into_iter();
+            let more = own.filter(|day| {
+                let theirs = counted.get(&day.day);
+                theirs.is_none_or(|theirs| (day.statements, day.tasks) > *theirs)
+            });
+            days.extend(more.map(|day| day.day));
+        }
+        let theirs = std::mem::take(&mut request.blocks);
+        let blocks = differing(self.blocks(request.clone()).await?, theirs);
+        let theirs = std::mem::take(&mut request.batch_blocks);
+        let batches = if request.wants_batches {
+            differing(self.batch_blocks(request.clone()).await?, theirs)
+        } else {
+            VecDeque::new()
+        };
+        Ok(MissingEntries {
+            history: self.clone(),
+            days,
+            blocks,
+            batches: MissingBatches::new(batches),
+            next_job: request.first_job,
+            request,
+        })
+    }
+
+    /// Returns all entries of this history. The daily sums of usage come first, without those of the latest days. The
+    /// statements follow, ordered by id.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn all(&self) -> Result<MissingEntries, HistoryError> {
+        let request = ReadHistoryRequest {
+            until_ms: i64::MAX.unsigned_abs(),
+            wants_usage: true,
+            wants_batches: true,
+            ..ReadHistoryRequest::default()
+        };
+        self.missing(request).await
+    }
+
+    /// Adds all statements and daily sums of the history `other` to this one.
+    ///
+    /// # Errors
+    /// When the file of one of the two histories cannot be used. Some statements may have been added by then.
+    pub async fn import(&self, other: &Self) -> Result<(), HistoryError> {
+        let mut all = other.all().await?;
+        loop {
+            let entries = all.next().await?;
+            if entries.is_empty() {
+                return Ok(());
+            }
+            self.add(entries).await?;
+        }
+    }
+
+    /// Adds entries of another history. Returns the number of added statements and batches.
+    async fn add(&self, entries: Vec<ReadHistoryResponse>) -> Result<usize, HistoryError> {
+        let (mut statements, mut batches) = (Vec::new(), Vec::new());
+        for entry in entries {
+            if !entry.usage_day.is_empty() {
+                self.copy_usage(UsageDay::decode(entry.usage_day)?).await?;
+            } else if !entry.batch.is_empty() {
+                batches.push(Arc::new(BatchRecord::decode(entry.batch)?));
+            } else {
+                statements.push(Arc::new(decode(&entry.statement)?));
+            }
+        }
+        let n_batches = batches.len();
+        if n_batches > 0 {
+            self.write_batches(batches).await?;
+        }
+        Ok(self.write(statements).await? + n_batches)
+    }
+
+    /// Takes a day's usage from another history, if the other history has counted more.
+    ///
+    /// # Errors
+    /// When the history's file cannot be written.
+    pub async fn copy_usage(&self, day: UsageDay) -> Result<(), HistoryError> {
+        self.change(move |transaction| Ok(sums::copy_day(transaction, &day)?))
+            .await
+    }
+
+    async fn usage_of(&self, day: u64) -> Result<UsageDay, HistoryError> {
+        self.read(move |connection| Ok(sums::day(connection, day)?))
+            .await
+    }
+
+    async fn final_days(&self) -> Result<Vec<CountedDay>, HistoryError> {
+        self.read(|connection| Ok(sums::final_days(connection)?))
+            .await
+    }
+
+    /// Returns the id of the oldest statement if the history has at least `max` statements, else 0. A full history
+    /// needs no older statements.
+    async fn oldest_if_full(&self, max: u32) -> Result<u64, HistoryError> {
+        self.read(move |connection| {
+            let sql = "SELECT iif(count(*) >= ?1, min(job), 0) FROM statements";
+            Ok(connection.query_row(sql, [max], |row| row.get(0))?)
+        })
+        .await
+    }
+
+    pub(super) async fn blocks(
+        &self,
+        request: ReadHistoryRequest,
+    ) -> Result<Vec<HistoryBlock>, HistoryError> {
+        self.read(move |connection| {
+            let mut query = connection.prepare_cached(
+                "SELECT job / ?1, count(*), sum(job % ?1) FROM statements
+                 WHERE job >= ?2 AND ended_ms >= ?3 AND ended_ms < ?4 GROUP BY 1",
+            )?;
+            let bounds = params![
+                JOBS_PER_BLOCK,
+                request.first_job,
+                request.since_ms,
+                request.until_ms
+            ];
+            let blocks = query.query_map(bounds, |row| {
+                Ok(HistoryBlock {
+                    number: row.get(0)?,
+                    statements: row.get(1)?,
+                    sum: row.get(2)?,
+                })
+            })?;
+            Ok(blocks.collect::<Result<_, _>>()?)
+        })
+        .await
+    }
+
+    /// Reads the next statements with ids from `from` (inclusive) to `end` (exclusive). Returns the id of the last
+    /// statement that was read, and the statements.
+    async fn between(
+        &self,
+        request: ReadHistoryRequest,
+        from: u64,
+        end: u64,
+    ) -> Result<(u64, Vec<ReadHistoryResponse>), HistoryError> {
+        self.read(move |connection| {
+            let mut query = connection.prepare_cached(
+                "SELECT job, record FROM statements JOIN records USING (job)
+                 WHERE job >= ?1 AND job < ?2 AND ended_ms >= ?3 AND ended_ms < ?4 ORDER BY job LIMIT ?5",
+            )?;
+            let bounds = params![from, end, request.since_ms, request.until_ms, MAX_BATCH];
+            let mut rows = query.query(bounds)?;
+            let (mut last, mut statements, mut n_bytes) = (0, Vec::new(), 0);
+            while n_bytes < MAX_BATCH_BYTES
+                && let Some(row) = rows.next()?
+            {
+                last = row.get(0)?;
+                let statement: Vec<u8> = row.get(1)?;
+                n_bytes += statement.len();
+                statements.push(ReadHistoryResponse {
+                    statement: statement.into(),
+                    ..ReadHistoryResponse::default()
+                });
+            }
+            Ok((last, statements))
+        })
+        .await
+    }
+}

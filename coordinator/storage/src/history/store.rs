@@ -1,0 +1,342 @@
+//! The SQLite file of the history.
+//!
+//! **Invariant:** the tables `statements`, `records` and `texts` contain the same statements, because a transaction
+//! always changes all of them.
+
+use std::collections::HashSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_proto::registry::StatementRecord;
+use libra_proto::secrets;
+use libra_proto::types::JobId;
+use parking_lot::Mutex;
+use prost::Message;
+use rusqlite::{Connection, OptionalExtension, Transaction, params};
+use thiserror::Error;
+
+use super::sums::Additions;
+use super::{batch_table, sums};
+use crate::{Disk, Interrupted, Threads};
+
+/// Maximum number of concurrent reads.
+const MAX_CONCURRENT_READS: usize = 4;
+/// How long an operation waits while another connection has locked the database.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
+const VERSION: i64 = 1;
+
+/// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
+/// ms.
+const TABLES: &str = "
+    CREATE TABLE statements (
+        job INTEGER PRIMARY KEY, session TEXT NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
+        submitted_ms INTEGER NOT NULL, ended_ms INTEGER NOT NULL, ran_ms INTEGER NOT NULL);
+    CREATE TABLE records (job INTEGER PRIMARY KEY, record BLOB NOT NULL);
+    CREATE VIRTUAL TABLE texts USING fts5 (
+        text, content='', contentless_delete=1, tokenize='trigram', detail='none');
+    PRAGMA user_version = 1;";
+
+/// The history's file cannot be read or written.
+#[derive(Debug, Error)]
+pub enum HistoryError {
+    #[error("the history cannot be read or written")]
+    Sqlite(#[from] rusqlite::Error),
+    #[error("the history has an entry that cannot be read")]
+    Damaged(#[from] prost::DecodeError),
+    #[error("{0} cannot be replaced")]
+    Replace(PathBuf, #[source] std::io::Error),
+    #[error("the history was written by a newer version of Libra (format {0})")]
+    Newer(i64),
+    #[error(transparent)]
+    Interrupted(#[from] Interrupted),
+}
+
+/// The history of this node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct History {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    path: PathBuf,
+    reads: Disk,
+    writes: Disk,
+    writer: Mutex<Connection>,
+    idle: Mutex<Vec<Connection>>,
+    written: Mutex<Written>,
+}
+
+/// Describes which of the registry's ended statements are already in the history's file.
+#[derive(Debug, Default)]
+pub(super) struct Written {
+    /// All statements that ended before this time are in the file. In milliseconds since the Unix epoch.
+    pub(super) until_ms: u64,
+    /// The statements that ended exactly at `until_ms` and are in the file. More statements may still end in this
+    /// millisecond.
+    pub(super) ended_at_until: HashSet<JobId>,
+}
+
+impl History {
+    /// Opens or creates the history's file. A damaged file is replaced with an empty one, because the statements can
+    /// be fetched again from other nodes.
+    ///
+    /// # Errors
+    /// When the file cannot be opened or created.
+    pub async fn open(path: PathBuf) -> Result<Self, HistoryError> {
+        Self::open_on(path, Threads::Own).await
+    }
+
+    /// Like [`History::open`], but runs blocking work on `threads`.
+    pub async fn open_on(path: PathBuf, threads: Threads) -> Result<Self, HistoryError> {
+        let writes = Disk::new(1, threads);
+        let file = path.clone();
+        let writer = writes.run(move || open_or_replace(&file)).await??;
+        Ok(Self {
+            inner: Arc::new(Inner {
+                path,
+                reads: Disk::new(MAX_CONCURRENT_READS, threads),
+                writes,
+                writer: Mutex::new(writer),
+                idle: Mutex::default(),
+                written: Mutex::default(),
+            }),
+        })
+    }
+
+    /// Returns a time in milliseconds since the Unix epoch. All statements that ended before this time are in the
+    /// history.
+    pub fn written_ms(&self) -> u64 {
+        self.inner.written.lock().until_ms
+    }
+
+    /// Whether the statement `job`, which ended at `ended_ms`, was written to the history. Answers without reading the
+    /// file, because statements are written in the order in which they end.
+    pub fn has(&self, job: JobId, ended_ms: u64) -> bool {
+        let written = self.inner.written.lock();
+        ended_ms < written.until_ms
+            || (ended_ms == written.until_ms && written.ended_at_until.contains(&job))
+    }
+
+    pub(super) fn set_written(&self, written: Written) {
+        *self.inner.written.lock() = written;
+    }
+
+    /// Adds ended statements, unless the history has them already. Returns the number of added statements. If the
+    /// history has a statement without its usage, adds the usage.
+    ///
+    /// # Errors
+    /// When the history's file cannot be written. Then no statement is added.
+    pub async fn write(
+        &self,
+        statements: Vec<Arc<StatementRecord>>,
+    ) -> Result<usize, HistoryError> {
+        self.change(move |transaction| {
+            let mut n_added = 0;
+            let mut additions = Additions::default();
+            for statement in &statements {
+                n_added += usize::from(insert(transaction, statement, &mut additions)?);
+            }
+            additions.write(transaction)?;
+            Ok(n_added)
+        })
+        .await
+    }
+
+    /// Removes statements that ended before `before_ms`, and the oldest statements if there are more than `max`. Keeps
+    /// all that ended at `kept_from_ms` or later.
+    ///
+    /// # Errors
+    /// When the history's file cannot be written.
+    pub(super) async fn trim(
+        &self,
+        before_ms: u64,
+        max: u32,
+        kept_from_ms: u64,
+    ) -> Result<(), HistoryError> {
+        self.change(move |transaction| {
+            let beyond = "SELECT job FROM statements ORDER BY job DESC LIMIT 1 OFFSET ?1";
+            let beyond = transaction.query_row(beyond, [max], |row| row.get::<_, u64>(0));
+            let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
+            let old =
+                "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3";
+            for table in ["texts", "records", "statements"] {
+                let key = if table == "texts" { "rowid" } else { "job" };
+                let delete = format!("DELETE FROM {table} WHERE {key} IN ({old})");
+                transaction.execute(&delete, params![beyond, before_ms, kept_from_ms])?;
+            }
+            batch_table::trim(transaction, before_ms, kept_from_ms)?;
+            Ok(sums::trim(transaction)?)
+        })
+        .await
+    }
+
+    /// Finds a statement by its id.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn find(&self, job: JobId) -> Result<Option<StatementRecord>, HistoryError> {
+        self.read(move |connection| {
+            let mut query =
+                connection.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
+            let record: Option<Vec<u8>> = query.query_row([job.0], |row| row.get(0)).optional()?;
+            record.map(|it| decode(&it)).transpose()
+        })
+        .await
+    }
+
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Connection) -> Result<T, HistoryError> + Send + 'static,
+    ) -> Result<T, HistoryError> {
+        let inner = Arc::clone(&self.inner);
+        let reading = self.inner.reads.run(move || {
+            let idle = inner.idle.lock().pop();
+            let connection = idle.map_or_else(|| connect(&inner.path), Ok)?;
+            let answer = read(&connection);
+            inner.idle.lock().push(connection);
+            answer
+        });
+        reading.await?
+    }
+
+    pub(super) async fn change<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&Transaction<'_>) -> Result<T, HistoryError> + Send + 'static,
+    ) -> Result<T, HistoryError> {
+        let inner = Arc::clone(&self.inner);
+        let changing = self.inner.writes.run(move || {
+            let mut writer = inner.writer.lock();
+            let transaction = writer.transaction()?;
+            let answer = change(&transaction)?;
+            transaction.commit()?;
+            Ok(answer)
+        });
+        changing.await?
+    }
+}
+
+pub fn decode(record: &[u8]) -> Result<StatementRecord, HistoryError> {
+    Ok(StatementRecord::decode(record)?)
+}
+
+fn open_or_replace(path: &Path) -> Result<Connection, HistoryError> {
+    match open(path) {
+        Err(HistoryError::Sqlite(error)) if is_damage(&error) => {
+            let aside = path.with_extension("damaged");
+            tracing::warn!(%error, aside = %aside.display(), "the history is damaged, and is begun anew");
+            fs::rename(path, &aside)
+                .map_err(|error| HistoryError::Replace(path.to_owned(), error))?;
+            for rest in ["-wal", "-shm"] {
+                let _ = fs::remove_file(format!("{}{rest}", path.display()));
+            }
+            open(path)
+        }
+        opened => opened,
+    }
+}
+
+fn is_damage(error: &rusqlite::Error) -> bool {
+    use rusqlite::ErrorCode::{DatabaseCorrupt, NotADatabase};
+    matches!(
+        error.sqlite_error_code(),
+        Some(DatabaseCorrupt | NotADatabase)
+    )
+}
+
+fn open(path: &Path) -> Result<Connection, HistoryError> {
+    let connection = connect(path)?;
+    let version = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
+    match version {
+        0 => {
+            connection.pragma_update(None, "journal_mode", "wal")?;
+            connection.execute_batch(&format!("BEGIN; {TABLES} COMMIT;"))?;
+        }
+        VERSION => {}
+        newer => return Err(HistoryError::Newer(newer)),
+    }
+    connection.execute_batch(sums::TABLES)?;
+    connection.execute_batch(batch_table::TABLES)?;
+    Ok(connection)
+}
+
+fn connect(path: &Path) -> Result<Connection, HistoryError> {
+    let connection = Connection::open(path)?;
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    // With this setting, a power failure can lose the last transactions. The registry still has their statements.
+    connection.pragma_update(None, "synchronous", "normal")?;
+    Ok(connection)
+}
+
+/// Adds a statement. Returns false if the history has it already.
+fn insert(
+    transaction: &Transaction<'_>,
+    statement: &StatementRecord,
+    additions: &mut Additions,
+) -> Result<bool, HistoryError> {
+    let ran_ms = match statement.started_at_ms {
+        0 => 0,
+        started => statement.completed_at_ms.saturating_sub(started),
+    };
+    let mut add = transaction.prepare_cached(
+        "INSERT OR IGNORE INTO statements VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    )?;
+    let added = add.execute(params![
+        statement.job,
+        statement.session_id,
+        statement.user,
+        statement.pool,
+        statement.state,
+        statement.submitted_at_ms,
+        statement.completed_at_ms,
+        ran_ms,
+    ])?;
+    if added == 0 {
+        add_usage(transaction, statement, additions)?;
+        return Ok(false);
+    }
+    additions.count(statement, 1);
+    // The history keeps statements for a long time, so it never stores their secrets.
+    let mut record = secrets::redact_statement(statement).into_owned();
+    if let Some(result) = &mut record.result {
+        // The result's rows are deleted long before the statement leaves the history, so their location is not stored.
+        (result.inline, result.holders) = Default::default();
+    }
+    let mut add = transaction.prepare_cached("INSERT INTO records VALUES (?1, ?2)")?;
+    add.execute(params![statement.job, record.encode_to_vec()])?;
+    let description = record.description.as_deref().unwrap_or_default();
+    let text = format!("{}\n{description}", record.code);
+    let mut add = transaction.prepare_cached("INSERT INTO texts (rowid, text) VALUES (?1, ?2)")?;
+    add.execute(params![statement.job, text])?;
+    Ok(true)
+}
+
+/// Adds the usage of a statement that is already in the history. Does nothing if the usage is already stored.
+fn add_usage(
+    transaction: &Transaction<'_>,
+    statement: &StatementRecord,
+    additions: &mut Additions,
+) -> Result<(), HistoryError> {
+    if statement.usage_at_ms == 0 {
+        return Ok(());
+    }
+    let mut query = transaction.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
+    let record: Vec<u8> = query.query_row([statement.job], |row| row.get(0))?;
+    let record = decode(&record)?;
+    if record.usage_at_ms != 0 {
+        return Ok(());
+    }
+    let record = StatementRecord {
+        usage: statement.usage,
+        usage_at_ms: statement.usage_at_ms,
+        reads: statement.reads.clone(),
+        writes: statement.writes.clone(),
+        ..record
+    };
+    let mut update = transaction.prepare_cached("UPDATE records SET record = ?2 WHERE job = ?1")?;
+    update.execute(params![record.job, record.encode_to_vec()])?;
+    additions.count(&record, 0);
+    Ok(())
+}

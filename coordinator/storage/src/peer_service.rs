@@ -1,0 +1,345 @@
+//! The service for calls from other nodes.
+//!
+//! **Invariant:** the sender and the recipient of every call are checked first. A stream is produced as fast as the
+//! caller reads it, and ends when this node stops.
+
+use std::error::Error;
+use std::pin::Pin;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, TryStreamExt as _, stream};
+use libra_proto::peer::peer_server::{Peer, PeerServer};
+use libra_proto::peer::store_result_request::Kind;
+use libra_proto::peer::{
+    CopyFileRequest, CopyFileResponse, CopyResultRequest, CopyResultResponse, FindResultRequest,
+    FindResultResponse, FollowResultRequest, FollowResultResponse, Index, LiveUpdate,
+    ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse, ReadResultRequest,
+    ReadResultResponse, StoreResultRequest, StoreResultResponse, WatchLiveRequest,
+};
+use libra_proto::trace;
+use libra_proto::types::{Epoch, JobId, NodeId};
+use libra_raft::Sender;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+use tracing::Span;
+
+use crate::files::{BatchFileError, BatchFileKey};
+use crate::history::{History, HistoryError};
+use crate::live::LiveStatuses;
+use crate::peer::{PeerIdentity, updates};
+use crate::{
+    CopyLength, IncomingCopy, OutgoingFile, ReadError, ReadPosition, ReceiveError, ResultStore,
+    Segment,
+};
+
+/// Timeout for opening a file for another node.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for the first message in a stream of requests.
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Answers calls from other nodes: about results, their copies, the history and the live status of statements.
+#[derive(Debug, Clone)]
+pub struct PeerService {
+    peer_identity: PeerIdentity,
+    results: ResultStore,
+    history: History,
+    live: LiveStatuses,
+    closing: CancellationToken,
+}
+
+impl PeerService {
+    /// Creates the service. Streams that would never end by themselves end when `closing` is cancelled.
+    pub fn new(
+        peer_identity: PeerIdentity,
+        results: ResultStore,
+        history: History,
+        live: LiveStatuses,
+        closing: CancellationToken,
+    ) -> Self {
+        Self {
+            peer_identity,
+            results,
+            history,
+            live,
+            closing,
+        }
+    }
+
+    /// Converts the service for use in a gRPC server.
+    pub fn into_server(self) -> PeerServer<Self> {
+        PeerServer::new(self)
+    }
+
+    /// Makes a response from a stream. The stream then also ends when this node stops.
+    fn until_closing<T: 'static>(
+        &self,
+        stream: impl Stream<Item = Result<T, Status>> + Send + 'static,
+    ) -> Response<ResponseStream<T>> {
+        let closing = self.closing.clone().cancelled_owned();
+        Response::new(Box::pin(stream.take_until(closing)))
+    }
+}
+
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+#[tonic::async_trait]
+impl Peer for PeerService {
+    type ReadResultStream = ResponseStream<ReadResultResponse>;
+    type WatchLiveStream = ResponseStream<LiveUpdate>;
+    type StoreResultStream = ResponseStream<StoreResultResponse>;
+    type FollowResultStream = ResponseStream<FollowResultResponse>;
+    type ReadHistoryStream = ResponseStream<ReadHistoryResponse>;
+
+    async fn read_result(
+        &self,
+        request: Request<ReadResultRequest>,
+    ) -> Result<Response<Self::ReadResultStream>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let file = request.file.ok_or_else(|| missing("file"))?;
+        let opening = self.results.serve(file, &request);
+        let serving = tokio::time::timeout(OPEN_TIMEOUT, opening).await;
+        let serving = serving.map_err(|_| Status::deadline_exceeded("opening the file"))?;
+        let serving = serving.map_err(unreadable)?;
+        let index = request.with_index.then(|| {
+            let (rows, places) = serving.index().marks();
+            let index = Some(Index { rows, places });
+            let data = bytes::Bytes::new();
+            Ok(ReadResultResponse { index, data })
+        });
+        let parts = stream::iter(index).chain(parts(serving));
+        Ok(Response::new(Box::pin(parts)))
+    }
+
+    async fn watch_live(
+        &self,
+        request: Request<WatchLiveRequest>,
+    ) -> Result<Response<Self::WatchLiveStream>, Status> {
+        let sender = Sender::of(&request);
+        self.peer_identity
+            .check(sender, request.get_ref().call.as_ref())?;
+        Ok(self.until_closing(updates(self.live.clone())))
+    }
+
+    async fn store_result(
+        &self,
+        request: Request<Streaming<StoreResultRequest>>,
+    ) -> Result<Response<Self::StoreResultStream>, Status> {
+        let sender = Sender::of(&request);
+        let mut requests = request.into_inner();
+        let opened = tokio::time::timeout(FIRST_REQUEST_TIMEOUT, requests.message()).await;
+        let first = opened.map_err(|_| Status::deadline_exceeded("the first request"))??;
+        let Some(Kind::Open(open)) = first.and_then(|first| first.kind) else {
+            return Err(missing("open"));
+        };
+        self.peer_identity.check(sender, open.call.as_ref())?;
+        let (job, epoch) = (JobId(open.job), Epoch(open.epoch));
+        let receiving = self.results.receive(job, epoch).await;
+        let (receiving, copied) = receiving.map_err(refused_copy)?;
+        // Keeps the copy's trace span open until the stream of responses ends.
+        let span = trace::child(|| copy_span(job, epoch));
+        let copy_responses = copy_responses(receiving, copied, requests);
+        let copy_responses = copy_responses.inspect(move |_| {
+            let _held = &span;
+        });
+        Ok(self.until_closing(copy_responses))
+    }
+
+    async fn find_result(
+        &self,
+        request: Request<FindResultRequest>,
+    ) -> Result<Response<FindResultResponse>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let finding = self.results.find(JobId(request.job), Epoch(request.epoch));
+        let file = finding.await.map_err(refused_copy)?;
+        Ok(Response::new(FindResultResponse { file }))
+    }
+
+    async fn follow_result(
+        &self,
+        request: Request<FollowResultRequest>,
+    ) -> Result<Response<Self::FollowResultStream>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let position = ReadPosition {
+            at: request.at,
+            epoch: Epoch(request.epoch),
+            hash: request.hash,
+            passes_rest: request.passes_rest,
+        };
+        let (results, job) = (self.results.clone(), JobId(request.job));
+        let segments = stream::once(async move { results.follow(job, position).await });
+        let segments = segments.flat_map(|following| {
+            stream::try_unfold(following, |mut following| async {
+                let segment = following.next().await.map_err(unreadable)?;
+                Ok(segment.map(|segment| (response_of(segment), following)))
+            })
+        });
+        Ok(self.until_closing(segments))
+    }
+
+    async fn read_history(
+        &self,
+        request: Request<ReadHistoryRequest>,
+    ) -> Result<Response<Self::ReadHistoryStream>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let missing = self.history.missing(request).await.map_err(history_error)?;
+        let batches = stream::try_unfold(missing, |mut missing| async {
+            let batch = missing.next().await.map_err(history_error)?;
+            let is_end = batch.is_empty();
+            Ok::<_, Status>((!is_end).then(|| (stream::iter(batch).map(Ok), missing)))
+        });
+        Ok(self.until_closing(batches.try_flatten()))
+    }
+
+    async fn copy_result(
+        &self,
+        request: Request<CopyResultRequest>,
+    ) -> Result<Response<CopyResultResponse>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let file = request.file.ok_or_else(|| missing("file"))?;
+        let copying = self.results.copy_sealed(file, NodeId(request.holder));
+        let holder = copying.await.map_err(|error| {
+            let cause = error.source().map(|source| format!(": {source}"));
+            Status::unavailable(format!("{error}{}", cause.unwrap_or_default()))
+        })?;
+        let store_uuid = holder.store_uuid;
+        Ok(Response::new(CopyResultResponse { store_uuid }))
+    }
+
+    async fn read_file(
+        &self,
+        request: Request<ReadFileRequest>,
+    ) -> Result<Response<ReadFileResponse>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let key = BatchFileKey::of_message(request.file).ok_or_else(|| missing("file"))?;
+        let files = self.results.batch_files();
+        let reading = files.read_here(&key, request.from, request.max);
+        let (data, length) = reading.await.map_err(file_error)?;
+        Ok(Response::new(ReadFileResponse { data, length }))
+    }
+
+    async fn copy_file(
+        &self,
+        request: Request<CopyFileRequest>,
+    ) -> Result<Response<CopyFileResponse>, Status> {
+        let sender = Sender::of(&request);
+        let request = request.into_inner();
+        self.peer_identity.check(sender, request.call.as_ref())?;
+        let key = BatchFileKey::of_message(request.file).ok_or_else(|| missing("file"))?;
+        let files = self.results.batch_files();
+        let fetching = files.fetch(&key, request.length, NodeId(request.holder));
+        fetching.await.map_err(file_error)?;
+        Ok(Response::new(CopyFileResponse {}))
+    }
+}
+
+/// The trace span of an incoming copy. The span lasts until the copy is complete, or until the connection to the node
+/// that writes the result ends.
+fn copy_span(job: JobId, epoch: Epoch) -> Span {
+    tracing::debug_span!(target: trace::TARGET, "result.copy", job_id = %job, epoch = epoch.0)
+}
+
+fn response_of(segment: Segment) -> FollowResultResponse {
+    let parts: Vec<_> = segment
+        .parts
+        .iter()
+        .map(|(_, part)| part.as_ref())
+        .collect();
+    FollowResultResponse {
+        epoch: segment.epoch.0,
+        from: segment.parts.first().map_or(0, |(from, _)| *from),
+        data: parts.concat().into(),
+        rows: segment.rows,
+        schema: segment.schema,
+        is_last: segment.is_last,
+    }
+}
+
+fn file_error(error: BatchFileError) -> Status {
+    let cause = error.source().map(|source| format!(": {source}"));
+    Status::unavailable(format!("{error}{}", cause.unwrap_or_default()))
+}
+
+fn history_error(error: HistoryError) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+fn missing(what: &str) -> Status {
+    Status::invalid_argument(format!("the call has no `{what}`"))
+}
+
+/// Streams the bytes of a file. Each part is read from the disk only when the caller is ready for it.
+fn parts(
+    serving: OutgoingFile,
+) -> impl Stream<Item = Result<ReadResultResponse, Status>> + Send + 'static {
+    stream::try_unfold(serving, |mut serving| async {
+        let next = serving.next().await.map_err(unreadable)?;
+        let part = next.map(|data| ReadResultResponse { index: None, data });
+        Ok(part.map(|part| (part, serving)))
+    })
+}
+
+/// Receives a copy from the owner of a result. The returned stream first reports `copied`, the length that this node
+/// already has, and then each new durable length. The stream ends when the owner ends its requests.
+fn copy_responses(
+    receiving: IncomingCopy,
+    copied: CopyLength,
+    requests: Streaming<StoreResultRequest>,
+) -> impl Stream<Item = Result<StoreResultResponse, Status>> + Send + 'static {
+    let first = stream::iter([Ok(copy_response(copied))]);
+    let rest = stream::try_unfold(
+        (receiving, requests),
+        |(mut receiving, mut requests)| async {
+            while let Some(request) = requests.message().await? {
+                let Some(Kind::Append(append)) = request.kind else {
+                    return Err(missing("append"));
+                };
+                let taken = receiving.append(append).await.map_err(refused_copy)?;
+                if let Some(copied) = taken {
+                    return Ok(Some((copy_response(copied), (receiving, requests))));
+                }
+            }
+            Ok(None)
+        },
+    );
+    first.chain(rest)
+}
+
+fn copy_response(copied: CopyLength) -> StoreResultResponse {
+    StoreResultResponse {
+        length: copied.length,
+        hash: copied.hash,
+    }
+}
+
+fn refused_copy(error: ReceiveError) -> Status {
+    let cause = error.source().map(|source| format!(": {source}"));
+    let message = format!("{error}{}", cause.unwrap_or_default());
+    match error {
+        ReceiveError::Superseded { .. } => Status::aborted(message),
+        ReceiveError::Fault { .. } => Status::failed_precondition(message),
+        ReceiveError::Busy { .. } | ReceiveError::Interrupted { .. } => {
+            Status::unavailable(message)
+        }
+    }
+}
+
+fn unreadable(error: ReadError) -> Status {
+    let message = error.to_string();
+    match error {
+        ReadError::NotHere { .. } | ReadError::Gone { .. } => Status::not_found(message),
+        ReadError::Damaged { .. } => Status::data_loss(message),
+        ReadError::Io { .. } | ReadError::Unreadable { .. } => Status::unavailable(message),
+    }
+}

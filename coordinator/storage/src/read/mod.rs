@@ -1,0 +1,213 @@
+//! Reads sealed results: as pages of JSON, as a stream of lines, or as one Arrow stream.
+//!
+//! - `open`: opens a file if its length and hash match the manifest.
+//! - `remote`, `remote_stream`: read a result from another node. `serve`: sends a result to another node.
+//! - `cursor`: reads the batches in order, starting at any row.
+//! - `page`, `lines`, `arrow`, `workbook`: the output formats. `follow`, `growing`: read a result while it is written.
+//!
+//! **Invariant:** a reader has one batch in memory. An Arrow download has two parts in memory, because it reads the
+//! next part while it sends the current one. A part has at most 512 KiB plus one batch. Streams only advance when the
+//! client reads. The same request returns the same bytes on every node.
+
+mod arrow;
+
+mod cursor;
+mod follow;
+mod growing;
+mod lines;
+mod open;
+mod page;
+mod remote;
+mod remote_stream;
+mod schema;
+mod serve;
+mod texts;
+mod workbook;
+
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+
+use arrow_array::RecordBatch;
+use bytes::Bytes;
+use libra_proto::spark::DataType;
+use libra_proto::spark::data_type::StructField;
+use libra_proto::types::JobId;
+use thiserror::Error;
+
+use super::ipc::IpcError;
+use super::metrics::ReadCounters;
+use super::render::{Cells, Column};
+pub(crate) use super::store::cache::file_id;
+use super::store::disk::Disk;
+use super::store::growth::{Segment, read_whole};
+use super::store::index::Index;
+use remote::Remote;
+use remote_stream::RemoteStream;
+
+pub use growing::{DownloadFormat, GrowingDownload};
+pub use lines::LineFormat;
+pub use page::Page;
+pub(crate) use remote::open_timeout;
+pub use schema::arrow_schema;
+pub use serve::{OutgoingFile, prefix_hash};
+pub use texts::texts;
+pub use workbook::MAX_SHEET_ROWS;
+
+/// Why a result cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ReadError {
+    /// This node does not have the result, and no node that has it could be reached.
+    #[error("the result of {job} is not stored here{tried}")]
+    NotHere {
+        job: JobId,
+        /// The errors of other nodes, each with `; ` before it.
+        tried: String,
+    },
+    /// No node has the result any more.
+    #[error("the result of {job} is lost: every stored copy is gone{tried}")]
+    Gone {
+        job: JobId,
+        /// The errors of all nodes, each with `; ` before it.
+        tried: String,
+    },
+    /// The stored file does not match its manifest. Another node may have a good copy.
+    #[error("result file of {job} is damaged: {cause}")]
+    Damaged { job: JobId, cause: String },
+    #[error("result file of {job}: {cause}")]
+    Io { job: JobId, cause: String },
+    /// Spark sent invalid data, which all copies of the result contain.
+    #[error("the result of {job} cannot be read: {cause}")]
+    Unreadable { job: JobId, cause: String },
+}
+
+/// A sealed result, open for reading. Cheap to clone, because it contains no batch.
+#[derive(Debug, Clone)]
+pub struct ResultReader {
+    inner: Arc<Sealed>,
+}
+
+#[derive(Debug)]
+struct Sealed {
+    job: JobId,
+    source: Source,
+    /// Length of the file in bytes.
+    end: u64,
+    /// Number of valid rows. The last stored batch may have more rows, which are ignored.
+    rows: u64,
+    truncated: bool,
+    fields: Vec<StructField>,
+    columns: Vec<Column>,
+    index: Arc<Index>,
+    disk: Disk,
+    counters: ReadCounters,
+}
+
+/// Where the bytes of a result are read from.
+#[derive(Debug)]
+enum Source {
+    File(File),
+    /// The whole file in memory. Only for files of a few KB.
+    Memory(Bytes),
+    /// Some records of a result that is being written.
+    Segment(Segment),
+    /// A file on other nodes.
+    Remote(Remote),
+}
+
+impl Source {
+    /// Reads exactly `length` bytes at position `at`. `remote_stream` is only used if the file is on another node.
+    fn read(&self, remote_stream: &mut RemoteStream, at: u64, length: usize) -> io::Result<Bytes> {
+        match self {
+            Self::Remote(remote) => remote.read(remote_stream, at, length).map(Bytes::from),
+            Self::File(file) => read_whole(file, at, length).map(Bytes::from),
+            Self::Segment(segment) => {
+                let part = segment.read(at, length);
+                part.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+            }
+            Self::Memory(whole) => slice(whole, at, length),
+        }
+    }
+}
+
+fn slice(bytes: &Bytes, at: u64, length: usize) -> io::Result<Bytes> {
+    let part = usize::try_from(at)
+        .ok()
+        .and_then(|at| Some(at..at.checked_add(length)?))
+        .filter(|part| part.end <= bytes.len())
+        .ok_or(io::ErrorKind::UnexpectedEof)?;
+    Ok(bytes.slice(part))
+}
+
+impl ResultReader {
+    /// The result's columns, in order. Several columns can have the same name.
+    pub fn schema(&self) -> &[Column] {
+        &self.inner.columns
+    }
+
+    /// Number of rows in the whole result.
+    pub fn row_count(&self) -> u64 {
+        self.inner.rows
+    }
+
+    /// Whether the result was cut at a limit.
+    pub fn is_truncated(&self) -> bool {
+        self.inner.truncated
+    }
+
+    /// Runs a read outside the async threads, because it may block. Exception: reads from memory run directly.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        if let Source::Memory(_) = self.inner.source {
+            return work();
+        }
+        let outcome = self.inner.disk.run(work).await;
+        outcome.unwrap_or_else(|error| Err(self.inner.io(error)))
+    }
+}
+
+impl ReadError {
+    fn io(job: JobId, cause: impl ToString) -> Self {
+        let cause = cause.to_string();
+        Self::Io { job, cause }
+    }
+}
+
+impl Sealed {
+    fn io(&self, error: impl ToString) -> ReadError {
+        ReadError::io(self.job, error)
+    }
+
+    fn damaged(&self, cause: impl ToString) -> ReadError {
+        ReadError::Damaged {
+            job: self.job,
+            cause: cause.to_string(),
+        }
+    }
+
+    fn unreadable(&self, cause: impl ToString) -> ReadError {
+        ReadError::Unreadable {
+            job: self.job,
+            cause: cause.to_string(),
+        }
+    }
+
+    /// Pairs each column of a batch with its Spark type.
+    fn cells<'a>(&self, batch: &'a RecordBatch) -> Result<Vec<Cells<'a>>, ReadError> {
+        if batch.num_columns() != self.fields.len() {
+            let (stored, named) = (batch.num_columns(), self.fields.len());
+            return Err(self.unreadable(IpcError::Columns { stored, named }));
+        }
+        let columns = batch.schema_ref().fields().iter().zip(batch.columns());
+        let cells = self.fields.iter().zip(columns);
+        let cells = cells.map(|(field, (arrow, column))| {
+            Cells::new(&DataType::nested(&field.data_type), arrow, column)
+        });
+        Ok(cells.collect())
+    }
+}

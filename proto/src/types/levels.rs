@@ -1,0 +1,29 @@
+//! Feature levels: which rules of the registry a cluster follows.
+
+/// The newest feature level that this build knows. A feature level says how `apply` treats commands and records.
+/// `apply` follows the level in the registry, which rises once all nodes know the next level. So the nodes of a
+/// cluster can be replaced by newer versions one by one.
+///
+/// **Rule:** users upgrade one released version at a time. So a build only needs to know the level of the previous
+/// released version ([`OLDEST_LEVEL`]) and all later levels, up to its own. Code for lower levels is deleted. If a
+/// released version knows a command or a record, any change to what `apply` does with it needs a new level.
+///
+/// - 10: the previous released version, 48bcabc.
+/// - 11: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 11;
+
+/// From this feature level on, a restore takes over the tokens of the backup.
+pub const RESTORED_TOKENS_LEVEL: u32 = 11;
+
+/// From this feature level on, the registry stores the setting `session.default`.
+pub const DEFAULT_SESSION_LEVEL: u32 = 11;
+
+/// From this feature level on, a pool's `maxRunning` holds in the whole cluster. Below, it holds on each endpoint.
+pub const POOL_LIMIT_LEVEL: u32 = 11;
+
+/// From this feature level on, statements of a Livy session run in order. The registry also keeps the name of such a
+/// session, and the tables that a batch uses.
+pub const LIVY_LEVEL: u32 = 11;
+
+/// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
+pub const OLDEST_LEVEL: u32 = 10;
