@@ -9,9 +9,9 @@ use libra_actors::supervisor::Node;
 use libra_proto::registry::SessionState;
 use libra_proto::registry::command::Kind;
 
-use crate::cluster::renewer::{Leader, Port};
 use crate::cluster::node::Fixture;
 use crate::cluster::registry::operation;
+use crate::cluster::renewer::{Leader, Port};
 use crate::cluster::spark::Call;
 use crate::cluster::until;
 

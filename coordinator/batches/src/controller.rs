@@ -10,7 +10,7 @@ use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::BatchId;
 use libra_raft::registry::Registry;
-use libra_service::{NodeIdentity, RaftRegistry, Service};
+use libra_service::{BackgroundService, NodeIdentity, RaftRegistry};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -38,7 +38,7 @@ const MACHINES_TIMEOUT: Duration = Duration::from_secs(1);
 const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Gives drivers to batches while this node is the leader. Never returns.
-pub async fn run(service: Service, registry: RaftRegistry, identity: NodeIdentity) {
+pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: NodeIdentity) {
     let config = service.config();
     let Some(launch) = config.batch_launch() else {
         return std::future::pending().await;

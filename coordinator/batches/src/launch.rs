@@ -11,7 +11,7 @@ use libra_proto::registry::command::Kind as Change;
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState, EndBatch, LaunchBatch};
 use libra_proto::types::{BatchId, ErrorClass};
 use libra_raft::registry::WAITS_FOR_ANSWER;
-use libra_service::{NodeIdentity, RaftRegistry, Service, batch_submit, plugin};
+use libra_service::{BackgroundService, NodeIdentity, RaftRegistry, batch_submit, plugin};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
@@ -28,7 +28,7 @@ const CHARACTER_SET: (&str, &str) = ("LC_CTYPE", "C.UTF-8");
 
 /// Everything that launches need. All launches of this process share it.
 pub(super) struct Launcher {
-    pub(super) service: Service,
+    pub(super) service: BackgroundService,
     pub(super) registry: RaftRegistry,
     pub(super) identity: NodeIdentity,
     /// Where drivers run.

@@ -1,5 +1,6 @@
 //! The use cases of a node, for all interfaces: REST, Spark Connect, Flight SQL and the operators' gRPC service. Each
 //! use case is a method of [`Service`], and its first argument is a [`Caller`]. This crate depends on no interface.
+//! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
 //! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
 //! applications), `cluster` (use cases of operators), `auth` and `audit`. All of them use `registry` and `error`.
@@ -12,6 +13,7 @@
 
 mod audit;
 mod auth;
+mod background;
 mod batches;
 mod caller;
 pub mod clock;
@@ -28,6 +30,7 @@ mod spark;
 mod statements;
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -103,10 +106,26 @@ use registry::StoredSettings;
 use registry::waits::Waiters;
 use spark::operations::SparkOperations;
 
-/// The service of one node, with a method for each use case. Cheap to clone: all clones share the same state.
+/// The service of one node as the ports see it, with a method for each use case. Cheap to clone: all clones share the
+/// same state.
+///
+/// **Invariant:** each public method takes a [`Caller`], or `tests/checks/service.py` lists it with a reason.
 #[derive(Clone)]
 pub struct Service {
     inner: Arc<Inner>,
+}
+
+/// A [`Service`] with further methods that check no rights, because they work for no user. A port never gets this type,
+/// and cannot create it from a `Service`. Cheap to clone.
+#[derive(Clone)]
+pub struct BackgroundService(Service);
+
+impl Deref for BackgroundService {
+    type Target = Service;
+
+    fn deref(&self) -> &Service {
+        &self.0
+    }
 }
 
 struct Inner {
@@ -134,6 +153,46 @@ struct Inner {
 }
 
 impl Service {
+    pub fn options(&self) -> &ServiceOptions {
+        &self.inner.options
+    }
+
+    /// The configuration that is in force: this node's configuration file, overridden by the settings of the cluster.
+    pub fn config(&self) -> Arc<Config> {
+        self.inner.settings.config()
+    }
+
+    /// Gives other parts of the node access to the configuration that is in force.
+    pub(crate) fn effective_config(&self) -> &EffectiveConfig {
+        &self.inner.settings
+    }
+
+    /// Waits until [`BackgroundService::drain`] is called.
+    ///
+    /// # Cancel safety
+    /// May be dropped at any time.
+    pub async fn drained(&self) {
+        self.inner.draining.cancelled().await;
+    }
+
+    fn refuse_while_draining(&self) -> Result<(), ServiceError> {
+        if self.inner.draining.is_cancelled() {
+            Err(ServiceError::new(
+                ErrorCode::Draining,
+                "this node is shutting down",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl BackgroundService {
+    /// From now on, the node refuses new statements and sessions, and load balancers see it as not ready.
+    pub fn drain(&self) {
+        self.inner.draining.cancel();
+    }
+
     /// Starts the service of a node on the current Tokio runtime. `/actuator/health` shows the state of Raft and of
     /// the components in `probes`.
     pub fn start(
@@ -172,46 +231,7 @@ impl Service {
                 forwarding,
             ))),
         };
-        Self {
-            inner: Arc::new(inner),
-        }
-    }
-
-    pub fn options(&self) -> &ServiceOptions {
-        &self.inner.options
-    }
-
-    /// The configuration that is in force: this node's configuration file, overridden by the settings of the cluster.
-    pub fn config(&self) -> Arc<Config> {
-        self.inner.settings.config()
-    }
-
-    /// Gives other parts of the node access to the configuration that is in force.
-    pub fn effective_config(&self) -> &EffectiveConfig {
-        &self.inner.settings
-    }
-
-    /// From now on, the node refuses new statements and sessions, and load balancers see it as not ready.
-    pub fn drain(&self) {
-        self.inner.draining.cancel();
-    }
-
-    /// Waits until [`Self::drain`] is called.
-    ///
-    /// # Cancel safety
-    /// May be dropped at any time.
-    pub async fn drained(&self) {
-        self.inner.draining.cancelled().await;
-    }
-
-    fn refuse_while_draining(&self) -> Result<(), ServiceError> {
-        if self.inner.draining.is_cancelled() {
-            Err(ServiceError::new(
-                ErrorCode::Draining,
-                "this node is shutting down",
-            ))
-        } else {
-            Ok(())
-        }
+        let inner = Arc::new(inner);
+        Self(Service { inner })
     }
 }

@@ -14,7 +14,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{BatchId, ErrorClass};
 use libra_raft::registry::MissingCopy;
-use libra_service::{RaftRegistry, Service};
+use libra_service::{BackgroundService, RaftRegistry};
 use libra_storage::ResultStore;
 use libra_storage::files::{BatchFileError, BatchFileKey, StoredBatchFile};
 use libra_storage::history::History;
@@ -38,7 +38,7 @@ const DRIVER_MEMORY: (&str, &str) = ("spark.driver.memory", "1g");
 /// Checks batches while this node is the leader. Never returns.
 pub(crate) async fn run(
     registry: RaftRegistry,
-    service: Service,
+    service: BackgroundService,
     results: ResultStore,
     history: History,
 ) {
@@ -97,7 +97,7 @@ impl Leader<'_> {
 
     /// Ends batches that block all other batches because no machine has room for their drivers. The programs of these
     /// batches have never run.
-    async fn end_unplaced(&self, service: &Service) {
+    async fn end_unplaced(&self, service: &BackgroundService) {
         let timeout_ms = u64::try_from(PLACING_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
         let since_ms = self.now_ms.saturating_sub(timeout_ms);
         let unplaced = self
@@ -154,7 +154,7 @@ impl Leader<'_> {
     }
 
     /// Removes uploaded files whose last use is older than the retention time of the history.
-    async fn remove_old_files(&self, service: &Service) {
+    async fn remove_old_files(&self, service: &BackgroundService) {
         let kept = service.config().history.time;
         let kept_ms = u64::try_from(kept.as_millis()).unwrap_or(u64::MAX);
         let since_ms = self.now_ms.saturating_sub(kept_ms);
@@ -212,7 +212,7 @@ impl Leader<'_> {
 /// Deletes this node's files that are no longer needed. Never returns.
 pub(crate) async fn clean(
     registry: RaftRegistry,
-    service: Service,
+    service: BackgroundService,
     results: ResultStore,
     history: History,
 ) {

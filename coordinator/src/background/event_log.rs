@@ -12,7 +12,7 @@ use libra_proto::events::{Event, NodeState, Position};
 use libra_proto::registry::{NodeRecord, SchedulingMode, SessionRecord};
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::{Events, Handle};
-use libra_service::Service;
+use libra_service::BackgroundService;
 use prometheus::{IntCounterVec, Opts, Registry as Metrics};
 
 use crate::pool_metrics::PoolMetrics;
@@ -40,7 +40,7 @@ pub(crate) struct EventLog {
     position: Position,
     session_events: IntCounterVec,
     pools: PoolMetrics,
-    service: Service,
+    service: BackgroundService,
 }
 
 impl EventLog {
@@ -50,7 +50,7 @@ impl EventLog {
     /// If the name of a metric is in use.
     pub(crate) fn new(
         metrics: &Metrics,
-        service: Service,
+        service: BackgroundService,
         handle: Handle,
         node: NodeId,
     ) -> Result<Self, prometheus::Error> {

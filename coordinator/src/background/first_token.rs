@@ -10,7 +10,9 @@ use std::time::Duration;
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_config::Config;
 use libra_proto::registry::{PutToken, TokenRecord, applied, command};
-use libra_service::{FIRST_ADMIN, RaftRegistry, Role, Service, bootstrap_record, new_token};
+use libra_service::{
+    BackgroundService, FIRST_ADMIN, RaftRegistry, Role, bootstrap_record, new_token,
+};
 use tokio::time::sleep;
 
 /// Name of the file with the first token, in the data directory.
@@ -29,7 +31,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 ///
 /// **Invariant:** a token is written to its file before the registry has it. After a crash between the two, the token
 /// in the file is not valid, and the next leader creates another one.
-pub(crate) async fn run(service: Service, registry: RaftRegistry) {
+pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
     let config = &service.options().config;
     let folder = &config.node.data_dir;
     let mut has_warned = false;

@@ -31,7 +31,7 @@ use futures::FutureExt as _;
 use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{RelocateSession, command};
-use libra_service::{RaftRegistry, Service};
+use libra_service::{BackgroundService, RaftRegistry};
 use libra_storage::ResultStore;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -84,7 +84,7 @@ impl BackgroundTasks {
 }
 
 pub(crate) fn start(
-    service: Service,
+    service: BackgroundService,
     registry: RaftRegistry,
     results: ResultStore,
 ) -> BackgroundTasks {
@@ -95,7 +95,7 @@ pub(crate) fn start(
 }
 
 /// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
-async fn keep_shared_session(registry: RaftRegistry, service: Service) {
+async fn keep_shared_session(registry: RaftRegistry, service: BackgroundService) {
     let mut clock = interval(SHARED_SESSION_INTERVAL);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -7,14 +7,14 @@ use std::time::Duration;
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BytesRead, TimeOut, command};
 use libra_raft::registry::Registry;
-use libra_service::{RaftRegistry, Service};
+use libra_service::{BackgroundService, RaftRegistry};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between two checks. The interval is short, because the byte counts may already be a second old.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Checks the running statements again and again. Never returns.
-pub(crate) async fn run(registry: RaftRegistry, service: Service) {
+pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
     let leadership = registry.leadership();
     let mut clock = interval(CHECK_INTERVAL);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -37,7 +37,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: Service) {
 }
 
 /// The statements that have read more than their pools allow.
-fn over_limit(registry: &RaftRegistry, service: &Service) -> Vec<BytesRead> {
+fn over_limit(registry: &RaftRegistry, service: &BackgroundService) -> Vec<BytesRead> {
     let readers = registry.view(Registry::limited_readers).into_iter();
     let reads = readers.filter_map(|(statement, limit)| {
         let operation = service.spark_operation(&statement.endpoint, &statement.operation_id)?;

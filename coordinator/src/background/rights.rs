@@ -9,7 +9,7 @@ use std::time::Duration;
 use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
-use libra_service::{RaftRegistry, Service};
+use libra_service::{BackgroundService, RaftRegistry};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -26,7 +26,11 @@ struct Server {
 }
 
 /// Answers requests and records missing rights. Never returns.
-pub(crate) async fn run(registry: RaftRegistry, service: Service, options: ClientOptions) {
+pub(crate) async fn run(
+    registry: RaftRegistry,
+    service: BackgroundService,
+    options: ClientOptions,
+) {
     let leadership = registry.leadership();
     let mut servers: BTreeMap<String, Server> = BTreeMap::new();
     let mut clock = interval(INTERVAL);
@@ -58,7 +62,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: Service, options: Clien
 }
 
 /// Answers the requests of one server. Never returns.
-async fn answer_requests(service: Service, name: String, options: ClientOptions) {
+async fn answer_requests(service: BackgroundService, name: String, options: ClientOptions) {
     loop {
         let endpoint = service.options().endpoints.of_session(&name).ok().flatten();
         let client = endpoint.and_then(|endpoint| Client::new(&endpoint, options).ok());
@@ -72,7 +76,7 @@ async fn answer_requests(service: Service, name: String, options: ClientOptions)
 }
 
 async fn answer_until_failure(
-    service: &Service,
+    service: &BackgroundService,
     client: &Client,
 ) -> Result<(), libra_actors::spark::SparkError> {
     loop {

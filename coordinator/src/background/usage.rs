@@ -10,7 +10,7 @@ use std::time::Duration;
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_proto::registry::{RecordUsage, StatementRecord, StatementUsage, Usage, command};
 use libra_proto::types::JobId;
-use libra_service::{MeasuredUsage, RaftRegistry, Service};
+use libra_service::{BackgroundService, MeasuredUsage, RaftRegistry};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between two checks of the usage numbers. Spark reports the numbers several times per interval.
@@ -23,7 +23,7 @@ const MAX_AGE_MS: u64 = 600_000;
 const MAX_BATCH: usize = 5_000;
 
 /// Records usage again and again. Never returns.
-pub(crate) async fn run(registry: RaftRegistry, service: Service) {
+pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
     let leadership = registry.leadership();
     let mut clock = interval(INTERVAL);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use libra_proto::admin::NodeState;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use libra_service::clock::now_ms;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -16,7 +16,7 @@ use super::gauges::{Gauges, flag, raise, set};
 
 pub(super) struct ClusterMetrics {
     handle: Handle,
-    service: Service,
+    service: BackgroundService,
     lease: LeaseSlot,
     gauges: Gauges,
     nodes: GaugeVec,
@@ -49,7 +49,7 @@ struct RegistryValues {
 impl ClusterMetrics {
     pub(super) fn new(
         handle: Handle,
-        service: Service,
+        service: BackgroundService,
         lease: LeaseSlot,
     ) -> Result<Self, prometheus::Error> {
         let mut gauges = Gauges::default();

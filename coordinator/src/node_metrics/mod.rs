@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use libra_actors::lease::Lease;
 use libra_raft::Handle;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use prometheus::Registry;
 
 pub(crate) use spark::SparkMetrics;
@@ -23,7 +23,7 @@ pub(crate) use spark::SparkMetrics;
 /// The parts of a node that have metrics.
 pub(crate) struct Sources {
     pub(crate) handle: Handle,
-    pub(crate) service: Service,
+    pub(crate) service: BackgroundService,
     pub(crate) spark: Arc<SparkMetrics>,
     pub(crate) results: libra_storage::ResultMetrics,
     pub(crate) lease: LeaseSlot,

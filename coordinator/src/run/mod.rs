@@ -31,7 +31,7 @@ use crate::bootstrap::BootstrapError;
 use crate::grpc;
 use libra_front::tls::CertificateError;
 use libra_rest::Metrics;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use libra_storage::history::HistoryError;
 use libra_storage::peer;
 
@@ -122,7 +122,7 @@ pub enum RunError {
 pub async fn run(
     mut config: Config,
     warnings: Vec<String>,
-    started: impl FnOnce(libra_raft::Handle, Service),
+    started: impl FnOnce(libra_raft::Handle, BackgroundService),
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
     libra_actors::failpoint::configure();
@@ -160,7 +160,7 @@ pub async fn run(
 pub async fn run_in(
     config: Config,
     environment: Environment,
-    started: impl FnOnce(libra_raft::Handle, Service),
+    started: impl FnOnce(libra_raft::Handle, BackgroundService),
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
     let address = environment.addresses.get(&Port::Grpc).cloned();
@@ -178,7 +178,7 @@ async fn serve(
     config: &Config,
     environment: Environment,
     raft: &libra_raft::Node,
-    started: impl FnOnce(libra_raft::Handle, Service),
+    started: impl FnOnce(libra_raft::Handle, BackgroundService),
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
     let mut shutdown = pin!(shutdown);
@@ -193,7 +193,7 @@ async fn serve(
         config.node.id,
     )?;
     let lease = parts.register_metrics(&metrics)?;
-    let front = Front::new(parts.service.clone(), &metrics);
+    let front = Front::new(parts.service.for_ports(), &metrics);
     let closing = CancellationToken::new();
     let services = parts.grpc_services(raft, &front, closing.clone());
     let mut ports = environment.ports;

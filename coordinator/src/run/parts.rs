@@ -10,7 +10,7 @@ use libra_admin::AdminService;
 use libra_config::Config;
 use libra_front::Front;
 use libra_raft::{Handle, Node};
-use libra_service::{Endpoints, NodeIdentity, ProcessInfo, RaftRegistry, Service};
+use libra_service::{BackgroundService, Endpoints, NodeIdentity, ProcessInfo, RaftRegistry};
 use libra_storage::history::{self, History};
 use libra_storage::live::LiveStatuses;
 use libra_storage::peer::{PeerIdentity, PeerOptions, Peers};
@@ -28,7 +28,7 @@ use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
 pub(super) struct Parts {
     pub(super) raft: Handle,
     pub(super) registry: RaftRegistry,
-    pub(super) service: Service,
+    pub(super) service: BackgroundService,
     pub(super) probes: Probes,
     pub(super) identity: NodeIdentity,
     pub(super) peers: Peers,
@@ -71,7 +71,7 @@ impl Parts {
             identity: identity.clone(),
             plugins: conf.plugins(),
         };
-        let service = Service::start(
+        let service = BackgroundService::start(
             registry.clone(),
             results.clone(),
             live.clone(),
@@ -140,7 +140,7 @@ impl Parts {
             leases: LeaseService::new(peer_identity.clone(), self.leases.clone()),
             peer: PeerService::new(peer_identity, results, history, live, closing),
             admin: AdminService::new(front.clone(), self.peers.clone()),
-            service: self.service.clone(),
+            service: self.service.for_ports(),
             requires_node_certificates: tls.node_ca.is_some() && !tls.optional,
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use libra_cli::shutdown::{Signals, exit_by_signal};
 use libra_proto::peer::ReportCrashRequest;
 use libra_proto::types::NodeId;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use libra_storage::peer::PeerIdentity;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -44,7 +44,7 @@ impl BootInfo {
         serde_json::from_str(line).ok()
     }
 
-    pub(super) fn current(service: &Service) -> Self {
+    pub(super) fn current(service: &BackgroundService) -> Self {
         let options = service.options();
         let boot = options.process.identity.boot();
         let me = options.node_id.0;
@@ -130,7 +130,7 @@ pub(crate) struct BootReporter(OwnedWriteHalf);
 
 impl BootReporter {
     /// Sends the [`BootInfo`] whenever it has changed, until the watchdog is gone or the node shuts down.
-    pub(crate) async fn run(mut self, service: Service) {
+    pub(crate) async fn run(mut self, service: BackgroundService) {
         let mut boots = service.options().process.identity.subscribe();
         let mut clock = interval(CHECK_INTERVAL);
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);

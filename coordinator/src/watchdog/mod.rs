@@ -28,7 +28,7 @@ use libra_cli::shutdown::Signals;
 use libra_config::Config;
 use libra_proto::peer::ReportCrashRequest;
 use libra_proto::types::NodeId;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use libra_storage::peer::PeerIdentity;
 use link::BootInfo;
 pub(crate) use link::{BootReporter, ORPHAN_EXIT_TIMEOUT, WatchdogLink};
@@ -38,7 +38,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The report that the watchdog would send to node `to` if this process crashed now. For tests.
-pub fn crash_report(service: &Service, to: NodeId) -> ReportCrashRequest {
+pub fn crash_report(service: &BackgroundService, to: NodeId) -> ReportCrashRequest {
     let options = service.options();
     let peer_identity = PeerIdentity {
         cluster_name: options.cluster_name.clone(),

@@ -19,7 +19,7 @@ use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
 use libra_raft::registry::FEATURE_LEVEL;
 use libra_rest::HttpOptions;
-use libra_service::{Endpoints, RaftRegistry, Service, ServiceOptions};
+use libra_service::{BackgroundService, Endpoints, RaftRegistry, ServiceOptions};
 use libra_storage::files::BatchFileKey;
 use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
@@ -35,7 +35,7 @@ pub(crate) const ENDPOINT: &str = "sc://127.0.0.1:1";
 /// A running node.
 pub(crate) struct TestNode {
     pub(crate) client: Client,
-    pub(crate) service: Service,
+    pub(crate) service: BackgroundService,
     pub(crate) live: LiveStatuses,
     history: History,
     raft: libra_raft::Node,
@@ -107,7 +107,7 @@ impl TestNode {
         let endpoints = Endpoints::new(raft.handle(), own, None);
         let mut service = ServiceOptions::new(NodeId(1), "libra", endpoints);
         service.config = Arc::new(config);
-        let service = Service::start(
+        let service = BackgroundService::start(
             RaftRegistry::new(raft.handle(), NodeId(1), history.clone()),
             results.clone(),
             live.clone(),
@@ -115,7 +115,7 @@ impl TestNode {
             service,
         );
         let node = Self {
-            client: Client::new(libra_rest::router(service.clone(), options)),
+            client: Client::new(libra_rest::router(service.for_ports(), options)),
             service,
             live,
             history,

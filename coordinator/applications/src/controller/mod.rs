@@ -20,8 +20,8 @@ use libra_proto::registry::{ApplicationRecord, ApplicationState, Driver, RemoveA
 use libra_proto::types::SessionId;
 use libra_raft::registry::Registry;
 use libra_service::{
-    NodeIdentity, RaftRegistry, Service, end_failed_application, end_lost_application, plugin,
-    put_application,
+    BackgroundService, NodeIdentity, RaftRegistry, end_failed_application, end_lost_application,
+    plugin, put_application,
 };
 use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
@@ -39,7 +39,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Looks after the applications whose controller is this node. Never returns.
 pub async fn run(
-    service: Service,
+    service: BackgroundService,
     registry: RaftRegistry,
     identity: NodeIdentity,
     client: ClientOptions,
@@ -76,7 +76,7 @@ pub async fn run(
 
 /// What [`run`] knows about the applications. The key of each map is the application's id.
 struct Controller {
-    service: Service,
+    service: BackgroundService,
     registry: RaftRegistry,
     identity: NodeIdentity,
     client: ClientOptions,

@@ -8,7 +8,7 @@ use libra_actors::spark::{Client, ClientOptions};
 use libra_config::Config;
 use libra_proto::registry::command::Kind as Change;
 use libra_proto::registry::{ApplicationRecord, ApplicationState, EndApplication};
-use libra_service::{Service, launch_conf, put_application};
+use libra_service::{BackgroundService, launch_conf, put_application};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
@@ -93,7 +93,7 @@ impl Controller {
 
 /// Warms up the Spark server of an application.
 async fn warm_up(
-    service: &Service,
+    service: &BackgroundService,
     application: &str,
     options: ClientOptions,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {

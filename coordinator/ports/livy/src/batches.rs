@@ -71,15 +71,12 @@ pub(crate) async fn list(
     Query(window): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
     let service = front.service();
-    let ids = service
+    let recent = service
         .recent_batches(&call.caller, LISTED_AFTER_END)
         .await?;
-    let total = ids.len();
-    let batches: Vec<Value> = service.view(|registry| {
-        let wanted = window.of(ids, Window::DEFAULT_SIZE);
-        let records = wanted.filter_map(|id| registry.batch(id));
-        records.map(|it| view(&Batch::of(it), Vec::new())).collect()
-    });
+    let total = recent.len();
+    let wanted = window.of(recent, Window::DEFAULT_SIZE);
+    let batches: Vec<Value> = wanted.map(|it| view(&Batch::of(&it), Vec::new())).collect();
     let from = window.start().unwrap_or(0);
     Ok(Json(
         json!({"from": from, "total": total, "sessions": batches}),

@@ -87,7 +87,7 @@ impl Call {
     /// The pool for a new session or batch: the pool in the header, or the pool that `queue` names. Other clusters have
     /// different queue names, so an unknown queue means the user's default pool.
     pub(crate) fn pool(&self, service: &Service, queue: Option<&str>) -> String {
-        let is_pool = |name: &&str| service.view(|registry| registry.pool(name).is_some());
+        let is_pool = |name: &&str| service.has_pool(name);
         let named = self.pool.as_ref().map(ToString::to_string);
         named
             .or_else(|| queue.filter(is_pool).map(str::to_owned))

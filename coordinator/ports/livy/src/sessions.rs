@@ -118,10 +118,9 @@ async fn with_number(
     let found = found.filter(|it| is_it(&it.record.session_id));
     let found = found.filter(|it| it.state != SessionState::Closed);
     found.ok_or_else(|| {
-        let next = |id| service.view(|it| it.sessions_after(Some(id)).next().cloned());
         ServiceError {
             // If the session belongs to another user, the audit log shows that somebody has tried to use it.
-            is_hidden: next(&before).is_some_and(|it| is_it(&it.session_id)),
+            is_hidden: service.next_session_matches(&before, is_it),
             ..unknown()
         }
     })

@@ -30,7 +30,9 @@ use tokio::time::sleep;
 
 use crate::audit::redaction::redacted;
 use crate::audit::refusals::Sender;
-use crate::{Caller, ErrorCode, Identity, Service, ServiceError, StatementSnapshot};
+use crate::{
+    BackgroundService, Caller, ErrorCode, Identity, Service, ServiceError, StatementSnapshot,
+};
 
 /// The audit log shows at most this many characters of a refused request.
 const MAX_REQUEST_CHARS: usize = 200;
@@ -40,40 +42,6 @@ const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
 const PERMISSION_DENIED: &str = "LIBRA_PERMISSION_DENIED";
 
 impl Service {
-    /// Writes the event to the audit log, if events of this kind belong in the log.
-    pub fn audit(&self, event: &Event) {
-        if self.inner.options.config.audit.file.is_none() {
-            return;
-        }
-        let event = &*secrets::redact_event(event);
-        let Some(kind) = &event.kind else { return };
-        let line = match kind {
-            Kind::StatementEnded(it) => it
-                .job_id
-                .parse()
-                .ok()
-                .and_then(|job| self.statement_line(job)),
-            // An event without a user: the nodes moved the session themselves, so no line is written.
-            Kind::SessionMoved(_) if event.user.is_empty() => None,
-            kind => change(kind).map(|(what, change)| {
-                let Event {
-                    user,
-                    administrator,
-                    client,
-                    ..
-                } = event;
-                line(what, user, administrator, client, [("change", change)])
-            }),
-        };
-        if let Some(mut line) = line {
-            let position = event.position.unwrap_or_default();
-            line.insert("at".to_owned(), json!(rfc3339(event.at_ms)));
-            line.insert("logIndex".to_owned(), json!(position.index));
-            line.insert("ordinal".to_owned(), json!(position.ordinal));
-            self.write(line);
-        }
-    }
-
     /// Writes a request to the audit log if it was refused because its credential is not valid or does not allow the
     /// request.
     pub fn audit_refusal(
@@ -239,6 +207,42 @@ impl Service {
         };
         if let Err(error) = append() {
             tracing::error!(%error, "cannot write the audit to {}", file.display());
+        }
+    }
+}
+
+impl BackgroundService {
+    /// Writes the event to the audit log, if events of this kind belong in the log.
+    pub fn audit(&self, event: &Event) {
+        if self.inner.options.config.audit.file.is_none() {
+            return;
+        }
+        let event = &*secrets::redact_event(event);
+        let Some(kind) = &event.kind else { return };
+        let line = match kind {
+            Kind::StatementEnded(it) => it
+                .job_id
+                .parse()
+                .ok()
+                .and_then(|job| self.statement_line(job)),
+            // An event without a user: the nodes moved the session themselves, so no line is written.
+            Kind::SessionMoved(_) if event.user.is_empty() => None,
+            kind => change(kind).map(|(what, change)| {
+                let Event {
+                    user,
+                    administrator,
+                    client,
+                    ..
+                } = event;
+                line(what, user, administrator, client, [("change", change)])
+            }),
+        };
+        if let Some(mut line) = line {
+            let position = event.position.unwrap_or_default();
+            line.insert("at".to_owned(), json!(rfc3339(event.at_ms)));
+            line.insert("logIndex".to_owned(), json!(position.index));
+            line.insert("ordinal".to_owned(), json!(position.ordinal));
+            self.write(line);
         }
     }
 }

@@ -159,7 +159,7 @@ impl Service {
     }
 
     /// Whether an administrator's token exists or has ever existed.
-    pub fn has_had_admin(&self) -> bool {
+    pub(crate) fn has_had_admin(&self) -> bool {
         self.view(has_had_admin)
     }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::auth::grant_review::{AskedGrant, Principals, Review};
 use crate::caller::forbidden;
-use crate::{Caller, ErrorCode, READER, Role, Service, ServiceError};
+use crate::{BackgroundService, Caller, ErrorCode, READER, Role, Service, ServiceError};
 
 /// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
@@ -283,22 +283,6 @@ impl Service {
         }
     }
 
-    /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
-    /// this.
-    pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
-        match self.commit_statement(request).await {
-            Ok(outcome) => GrantAnswer {
-                warnings: outcome.warnings,
-                ..GrantAnswer::default()
-            },
-            Err(error) => GrantAnswer {
-                is_not_revoked: error.code == ErrorCode::NotRevoked,
-                error: error.message,
-                ..GrantAnswer::default()
-            },
-        }
-    }
-
     async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
         let caller = self.caller(Instant::now());
         let caller = caller.on_behalf_of(request.user.parse().ok())?;
@@ -319,14 +303,6 @@ impl Service {
         }
         self.review_and_commit(&caller, &asked, change, request.object.as_ref())
             .await
-    }
-
-    /// Records the rights that statements have lacked, as far as Spark has reported them.
-    pub async fn record_missing_rights(&self) {
-        if self.view(rights_mode) != RightsMode::Off {
-            let reported = self.inner.spark_operations.missing_rights();
-            self.record_missing(&reported).await;
-        }
     }
 
     /// Asks the Spark servers for the rights that were missing, and records them. The regular reports come only while
@@ -473,6 +449,32 @@ impl Service {
 
     pub(crate) fn rights_are_on(&self) -> bool {
         self.view(|registry| rights_mode(registry) == RightsMode::On)
+    }
+}
+
+impl BackgroundService {
+    /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
+    /// this.
+    pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
+        match self.commit_statement(request).await {
+            Ok(outcome) => GrantAnswer {
+                warnings: outcome.warnings,
+                ..GrantAnswer::default()
+            },
+            Err(error) => GrantAnswer {
+                is_not_revoked: error.code == ErrorCode::NotRevoked,
+                error: error.message,
+                ..GrantAnswer::default()
+            },
+        }
+    }
+
+    /// Records the rights that statements have lacked, as far as Spark has reported them.
+    pub async fn record_missing_rights(&self) {
+        if self.view(rights_mode) != RightsMode::Off {
+            let reported = self.inner.spark_operations.missing_rights();
+            self.record_missing(&reported).await;
+        }
     }
 }
 

@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::rejection::refused;
-use crate::{Caller, Service, ServiceError, batch_submit};
+use crate::{BackgroundService, Caller, Service, ServiceError, batch_submit};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
@@ -76,11 +76,6 @@ impl Service {
                 self.end_reported(caller, &batch, &report).await
             }
         }
-    }
-
-    /// Returns when the batch's driver last sent a report to this node; `None` if it has sent none.
-    pub fn last_batch_report(&self, id: BatchId) -> Option<Instant> {
-        self.inner.batch_reports.lock().get(&id).copied()
     }
 
     /// Notes that the admitted driver of a running batch has sent a report now. Do not call this function for anyone
@@ -299,6 +294,13 @@ impl Service {
         // This node may not have applied the driver's admission yet.
         self.read_index(caller).await?;
         known().ok_or_else(|| ServiceError::unknown_batch(id).hidden())
+    }
+}
+
+impl BackgroundService {
+    /// Returns when the batch's driver last sent a report to this node; `None` if it has sent none.
+    pub fn last_batch_report(&self, id: BatchId) -> Option<Instant> {
+        self.inner.batch_reports.lock().get(&id).copied()
     }
 }
 

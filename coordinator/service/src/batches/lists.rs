@@ -108,7 +108,7 @@ impl Service {
         self.batches(caller, &filter, None, limit).await
     }
 
-    /// Returns the ids of the batches that have not ended, or have ended within this time. The oldest comes first.
+    /// Returns the batches that have not ended, or have ended within this time. The oldest comes first.
     ///
     /// # Errors
     /// When there is no leader.
@@ -116,18 +116,18 @@ impl Service {
         &self,
         caller: &Caller,
         ended_within: Duration,
-    ) -> Result<Vec<BatchId>, ServiceError> {
+    ) -> Result<Vec<Arc<BatchRecord>>, ServiceError> {
         self.catch_up(caller).await?;
         let within_ms = u64::try_from(ended_within.as_millis()).unwrap_or(u64::MAX);
         let since_ms = self.now_ms().saturating_sub(within_ms);
-        let mut ids: Vec<BatchId> = self.view(|registry| {
+        let mut batches: Vec<_> = self.view(|registry| {
             let all = registry.batches_before(BatchId(u64::MAX));
             let recent = all.filter(|it| !it.state().has_ended() || it.completed_at_ms >= since_ms);
             let seen = recent.filter(|it| caller.sees(&it.user));
-            seen.map(|it| BatchId(it.batch)).collect()
+            seen.cloned().collect()
         });
-        ids.reverse();
-        Ok(ids)
+        batches.reverse();
+        Ok(batches)
     }
 
     /// Reads a batch from the history, because the registry no longer has it.

@@ -4,9 +4,9 @@ use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{EndBatch, command};
 use libra_proto::types::{BatchId, ErrorClass};
 
-use crate::Service;
+use crate::BackgroundService;
 
-impl Service {
+impl BackgroundService {
     /// Ends a batch whose admitted driver is gone for good. Nobody can know how far its program has come. The batch keeps
     /// the output that its driver has sent. Does nothing if the batch has ended.
     pub async fn end_lost_batch(&self, id: BatchId, reason: &str) {

@@ -22,7 +22,7 @@ use libra_proto::types::BatchId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{Caller, Service, ServiceError};
+use crate::{BackgroundService, Caller, Service, ServiceError};
 
 pub use files::{FileStream, NewFile};
 pub use lists::BatchFilter;
@@ -30,11 +30,6 @@ pub use logs::LogStream;
 pub use submit::{BatchSubmission, SubmittedBatch};
 
 impl Service {
-    /// Subscribes to changes of all batches, and of the pools and settings that decide which batch is next.
-    pub fn batch_changes(&self) -> watch::Receiver<()> {
-        self.inner.waiters.batches()
-    }
-
     /// Reads a batch. First waits for the batch to end, but not past `until`.
     ///
     /// # Errors
@@ -100,5 +95,12 @@ impl Service {
         } else {
             Err(ServiceError::unknown_batch(id).hidden())
         }
+    }
+}
+
+impl BackgroundService {
+    /// Subscribes to changes of all batches, and of the pools and settings that decide which batch is next.
+    pub fn batch_changes(&self) -> watch::Receiver<()> {
+        self.inner.waiters.batches()
     }
 }

@@ -33,6 +33,11 @@ impl Service {
         Err(ServiceError::new(ErrorCode::Forbidden, message))
     }
 
+    /// Whether this node knows a pool with this name.
+    pub fn has_pool(&self, name: &str) -> bool {
+        self.view(|registry| registry.pool(name).is_some())
+    }
+
     /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
     /// pool that lists one of the user's groups.
     pub fn default_pool(&self, caller: &Caller) -> String {

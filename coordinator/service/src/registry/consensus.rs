@@ -46,7 +46,7 @@ impl Service {
         self.inner.registry.now_ms()
     }
 
-    pub fn view<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
+    pub(crate) fn view<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
         self.inner.registry.view(read)
     }
 

@@ -78,6 +78,15 @@ const SESSION_RETRY_SECONDS: u64 = 10;
 const MAX_CLOSING_DELAY: Duration = Duration::from_secs(1);
 
 impl Service {
+    /// Whether the id of the first session after `before` matches, whoever its user is. Only for the audit log: the
+    /// client must not learn the answer.
+    pub fn next_session_matches(&self, before: &SessionId, matches: impl Fn(&str) -> bool) -> bool {
+        self.view(|registry| {
+            let next = registry.sessions_after(Some(before)).next();
+            next.is_some_and(|it| matches(&it.session_id))
+        })
+    }
+
     /// Creates a session (ISOLATED mode only). A session that has ended is opened again, with the new settings.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::sessions::conf::is_fixed_conf;
-use crate::{Caller, Service, ServiceError};
+use crate::{BackgroundService, Caller, Service, ServiceError};
 
 /// If a session has its own Spark application, the session's endpoint is named `application/<session id>`. This name
 /// stays the same when the application is replaced.
@@ -230,17 +230,6 @@ impl Service {
         })
     }
 
-    /// Returns when the application's driver last sent a report to this node; `None` if it has sent none.
-    pub fn last_driver_report(&self, application: &str) -> Option<Instant> {
-        self.inner.driver_reports.lock().get(application).copied()
-    }
-
-    /// The connection to an application's driver, if the driver accepts calls.
-    pub fn driver_endpoint(&self, application: &str) -> Option<Endpoint> {
-        let driver = self.view(|registry| driver_of(registry, application))?;
-        endpoint_of_driver(&driver).ok()
-    }
-
     /// Waits until `until`, and returns true. Returns false as soon as the application is ending or has another
     /// driver.
     async fn is_wanted_until(&self, id: &str, driver: &str, until: Instant) -> bool {
@@ -271,7 +260,7 @@ impl Service {
     }
 
     /// Returns the REST URLs of all nodes. The first one belongs to the node with the id `first`.
-    pub fn rest_urls(&self, first: u64) -> Vec<String> {
+    pub(crate) fn rest_urls(&self, first: u64) -> Vec<String> {
         self.view(|registry| {
             let mut nodes: Vec<_> = registry.nodes().collect();
             nodes.sort_by_key(|node| node.node_id != first);
@@ -288,6 +277,19 @@ impl Service {
         let has_tls = self.inner.options.config.tls.certificate.is_some();
         let scheme = if has_tls { "https" } else { "http" };
         format!("{scheme}://{}", node.http)
+    }
+}
+
+impl BackgroundService {
+    /// Returns when the application's driver last sent a report to this node; `None` if it has sent none.
+    pub fn last_driver_report(&self, application: &str) -> Option<Instant> {
+        self.inner.driver_reports.lock().get(application).copied()
+    }
+
+    /// The connection to an application's driver, if the driver accepts calls.
+    pub fn driver_endpoint(&self, application: &str) -> Option<Endpoint> {
+        let driver = self.view(|registry| driver_of(registry, application))?;
+        endpoint_of_driver(&driver).ok()
     }
 }
 

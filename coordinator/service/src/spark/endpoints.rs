@@ -367,7 +367,7 @@ impl Service {
     ///
     /// # Errors
     /// When no endpoint takes new sessions.
-    pub fn next_endpoint(&self) -> Result<String, ServiceError> {
+    pub(crate) fn next_endpoint(&self) -> Result<String, ServiceError> {
         let endpoints = &self.inner.options.endpoints;
         let names = endpoints.names_where(|endpoint| !endpoint.draining);
         let loads = self.view(|registry| {

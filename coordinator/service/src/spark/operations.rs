@@ -15,7 +15,7 @@ use libra_actors::spark::{
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::Service;
+use crate::{BackgroundService, Service};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server that has no plug-in.
@@ -127,7 +127,7 @@ impl Server {
 impl Service {
     /// What the plug-in last reported about an operation. `None` if it has reported nothing, or if Spark has no
     /// plug-in. `endpoint` and `operation_id` are those of the statement.
-    pub fn spark_operation(
+    pub(crate) fn spark_operation(
         &self,
         endpoint: &str,
         operation_id: &str,
@@ -135,26 +135,6 @@ impl Service {
         let servers = self.inner.spark_operations.0.lock();
         let known = servers.get(endpoint)?.get(operation_id)?;
         Some(Arc::clone(&known.operation))
-    }
-
-    /// Asks the plug-ins about their operations, and pushes changed pools to them. Never returns.
-    pub async fn watch_spark_operations(self, options: ClientOptions) {
-        let mut servers = BTreeMap::new();
-        let mut clock = interval(INTERVAL);
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut forgotten_at = Instant::now();
-        loop {
-            let now = clock.tick().await;
-            self.find_busy_servers(&mut servers, options, now);
-            let due = servers.iter_mut().filter(|(_, server)| {
-                now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
-            });
-            join_all(due.map(|(name, server)| self.ask(name, server))).await;
-            if now.saturating_duration_since(forgotten_at) >= FORGET_INTERVAL {
-                forgotten_at = now;
-                self.inner.spark_operations.forget_old(Instant::now());
-            }
-        }
     }
 
     fn find_busy_servers(
@@ -212,6 +192,28 @@ impl Service {
                     SparkErrorKind::Refused | SparkErrorKind::Unreachable
                 ) => {}
             Ok(None) | Err(_) => server.next_call_at = Instant::now() + RETRY_INTERVAL,
+        }
+    }
+}
+
+impl BackgroundService {
+    /// Asks the plug-ins about their operations, and pushes changed pools to them. Never returns.
+    pub async fn watch_spark_operations(self, options: ClientOptions) {
+        let mut servers = BTreeMap::new();
+        let mut clock = interval(INTERVAL);
+        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut forgotten_at = Instant::now();
+        loop {
+            let now = clock.tick().await;
+            self.find_busy_servers(&mut servers, options, now);
+            let due = servers.iter_mut().filter(|(_, server)| {
+                now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
+            });
+            join_all(due.map(|(name, server)| self.ask(name, server))).await;
+            if now.saturating_duration_since(forgotten_at) >= FORGET_INTERVAL {
+                forgotten_at = now;
+                self.inner.spark_operations.forget_old(Instant::now());
+            }
         }
     }
 }

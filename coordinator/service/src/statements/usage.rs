@@ -18,7 +18,11 @@ pub struct MeasuredUsage {
 impl Service {
     /// Returns what a statement has consumed so far. `None` if it had no tasks and used no table yet, or if Spark has no
     /// plug-in.
-    pub fn measured_usage(&self, endpoint: &str, operation_id: &str) -> Option<MeasuredUsage> {
+    pub(crate) fn measured_usage(
+        &self,
+        endpoint: &str,
+        operation_id: &str,
+    ) -> Option<MeasuredUsage> {
         let operation = self.spark_operation(endpoint, operation_id)?;
         let measured = MeasuredUsage {
             usage: Usage {

@@ -15,7 +15,7 @@ use libra_proto::types::NodeId;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use libra_raft::store::backend::MemoryBackend;
-use libra_service::Service;
+use libra_service::BackgroundService;
 use libra_tests::stub::engine::Execution;
 use libra_tests::stub::server::StubSpark;
 use libra_tests::stub::speakers::Turn;
@@ -42,7 +42,7 @@ pub(crate) type Work = Box<dyn FnOnce(Inside) -> BoxFuture<'static, ()> + Send>;
 #[derive(Clone)]
 pub(crate) struct Inside {
     pub(crate) raft: Handle,
-    pub(crate) service: Service,
+    pub(crate) service: BackgroundService,
 }
 
 /// An action that must happen outside of the simulated hosts.

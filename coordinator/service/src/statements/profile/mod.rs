@@ -16,7 +16,7 @@ use libra_storage::history::{profile_of, run_time_ms};
 
 use tokio::time::sleep;
 
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{BackgroundService, Caller, ErrorCode, Service, ServiceError};
 use explain::{Report, explain};
 
 /// Minimum run time of a statement whose profile is kept, in milliseconds.
@@ -98,6 +98,22 @@ impl Service {
         Ok(explain(job, time_ms, report))
     }
 
+    async fn keep_profile(
+        &self,
+        statement: &StatementRecord,
+        options: ClientOptions,
+    ) -> Result<(), ServiceError> {
+        if self.kept_profile(statement).await?.is_some() {
+            return Ok(());
+        }
+        let profile = self.ask_for_profile(statement, options).await?;
+        let history = &self.inner.registry.history;
+        let kept = history.put_profile(JobId(statement.job), &profile).await;
+        kept.map_err(ServiceError::internal)
+    }
+}
+
+impl BackgroundService {
     /// Keeps the profile of each long statement, until the registry closes.
     pub async fn keep_profiles(self, options: ClientOptions) {
         let mut changes = self.inner.registry.handle.subscribe();
@@ -116,20 +132,6 @@ impl Service {
                 }
             }
         }
-    }
-
-    async fn keep_profile(
-        &self,
-        statement: &StatementRecord,
-        options: ClientOptions,
-    ) -> Result<(), ServiceError> {
-        if self.kept_profile(statement).await?.is_some() {
-            return Ok(());
-        }
-        let profile = self.ask_for_profile(statement, options).await?;
-        let history = &self.inner.registry.history;
-        let kept = history.put_profile(JobId(statement.job), &profile).await;
-        kept.map_err(ServiceError::internal)
     }
 }
 
