@@ -25,7 +25,7 @@ impl Actor for Background {
             let _notify = NotifyOnDrop(me);
             work.await;
         });
-        Ok(AbortOnDrop(task.abort_handle()))
+        Ok(AbortOnDrop::new(task))
     }
 
     async fn handle(

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use ractor::{ActorId, ActorRef};
+use ractor::{ActorId, ActorRef, SupervisionEvent};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
@@ -27,6 +27,17 @@ pub(crate) trait Child {
 impl<M: ractor::Message> Child for ActorRef<M> {
     fn actor_id(&self) -> ActorId {
         self.get_id()
+    }
+}
+
+/// The actor that has crashed or stopped, and why. `None` for other events.
+pub(crate) fn stopped_child(event: SupervisionEvent) -> Option<(ActorId, String)> {
+    match event {
+        SupervisionEvent::ActorFailed(cell, error) => Some((cell.get_id(), error.to_string())),
+        SupervisionEvent::ActorTerminated(cell, _, why) => {
+            Some((cell.get_id(), why.unwrap_or_default()))
+        }
+        SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => None,
     }
 }
 
@@ -125,13 +136,13 @@ impl<K: Ord + Clone + Debug + Send + 'static, C: Child> Children<K, C> {
             sleep(wait).await;
             let _ = supervisor.cast(message(freed));
         });
-        self.hold(name, &task);
+        self.hold(name, task);
     }
 
     /// Blocks the name until [`Children::release`] is called. When `task` ends, it must send the supervisor a message.
     /// The supervisor must then call `release`.
-    pub(crate) fn hold(&mut self, name: &K, task: &JoinHandle<()>) {
-        let task = AbortOnDrop(task.abort_handle());
+    pub(crate) fn hold(&mut self, name: &K, task: JoinHandle<()>) {
+        let task = AbortOnDrop::new(task);
         self.held.insert(name.clone(), task);
     }
 

@@ -34,6 +34,8 @@ pub mod session;
 pub mod spark;
 pub mod statement;
 pub mod supervisor;
+mod timer;
 
 pub use dial::Dial;
 pub use registry_clock::ClockEstimate;
+pub use timer::every;

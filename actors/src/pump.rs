@@ -3,7 +3,7 @@
 
 use ractor::{ActorRef, Message};
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::panic_exit::exit_on_panic;
 use crate::ports::{Feed, RegistryPort};
@@ -13,14 +13,7 @@ use crate::ports::{Feed, RegistryPort};
 pub(crate) struct Handled(#[expect(dead_code, reason = "held for its drop")] oneshot::Sender<()>);
 
 /// Dropping this value aborts the task, so that no task outlives the actor that started it.
-#[derive(Debug)]
-pub(crate) struct AbortOnDrop(pub(crate) AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
+pub(crate) type AbortOnDrop = AbortOnDropHandle<()>;
 
 /// Starts a task that forwards the change feed to an actor. The first message is [`Feed::Lagged`], so that the
 /// actor begins by reading the whole registry. The task ends when the returned value is dropped.
@@ -43,5 +36,5 @@ pub(crate) fn start<M: Message>(
             item = feed.next().await;
         }
     }));
-    AbortOnDrop(task.abort_handle())
+    AbortOnDrop::new(task)
 }

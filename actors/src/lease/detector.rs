@@ -13,7 +13,7 @@ use libra_proto::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep};
 
 use crate::leader::LeaderHandle;
 use crate::ports::{Proposed, RegistryPort};
@@ -199,8 +199,7 @@ fn to_proto(unreachable: Vec<(NodeId, String)>) -> Vec<Unreachable> {
 /// Declares a node down when its lease has expired. This loop runs on the node that leads the registry.
 pub(crate) async fn detect(leader: LeaderHandle, handle: DetectorHandle, options: Options) {
     let _counting = handle.begin(leader.term(), &options);
-    let mut clock = interval(options.tick);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = crate::every(options.tick);
     let mut declaring: BTreeSet<NodeId> = BTreeSet::new();
     let mut proposals: JoinSet<NodeId> = JoinSet::new();
     loop {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::ports::{LeasePort, RenewError};
 
@@ -51,8 +51,7 @@ impl Round {
     }
 
     async fn run(mut self) {
-        let mut clock = interval(self.options.renewal());
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut clock = crate::every(self.options.renewal());
         loop {
             tokio::select! {
                 _ = clock.tick() => self.renew(),

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::registry::{CloseSession, Retire, TimeOut, applied, command};
-use tokio::time::{MissedTickBehavior, interval};
 
 use crate::leader::LeaderHandle;
 use crate::ports::Proposed;
@@ -26,8 +25,7 @@ const BATCHES_PER_SWEEP: usize = 20;
 
 /// The reaper of one term. It runs on the node that leads the registry.
 pub(crate) async fn reap(leader: LeaderHandle, registry_clock: Arc<RegistryClock>) {
-    let mut clock = interval(CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = crate::every(CHECK_INTERVAL);
     let mut round = 0_u64;
     loop {
         clock.tick().await;

@@ -12,8 +12,7 @@ use crate::leader::LeaderHandle;
 use crate::ports::RegistryPort;
 use crate::restart::RestartPolicy;
 
-use super::message::Message;
-use super::{Arguments, Scheduler};
+use super::{Arguments, Message, Scheduler};
 
 /// A running scheduler without the other actors of a node.
 #[derive(Debug)]

@@ -11,8 +11,7 @@ use crate::ports::Feed;
 use crate::pump::Handled;
 
 use super::arbiter::{self, Arbiter, Changes};
-use super::message::Message;
-use super::state::State;
+use super::{Message, State};
 
 type Me = ActorRef<Message>;
 

@@ -10,18 +10,21 @@
 pub(crate) mod arbiter;
 mod drill;
 mod handler;
-mod message;
-mod state;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use libra_proto::types::SessionId;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 
+use crate::children::{Children, stopped_child};
 use crate::leader::LeaderHandle;
+use crate::ports::{Feed, RegistryPort};
+use crate::pump::{self, AbortOnDrop, Handled};
 use crate::restart::RestartPolicy;
 
 pub use arbiter::{Assignments, Round};
 pub use drill::StandaloneScheduler;
-pub(crate) use message::Message;
-use state::State;
 
 /// The scheduler of one term. It runs on the node that leads the registry.
 pub(crate) struct Scheduler;
@@ -61,14 +64,61 @@ impl Actor for Scheduler {
         event: SupervisionEvent,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        match event {
-            SupervisionEvent::ActorFailed(cell, error) => {
-                handler::lost(&me, state, cell.get_id(), &error.to_string())
-            }
-            SupervisionEvent::ActorTerminated(cell, _, reason) => {
-                handler::lost(&me, state, cell.get_id(), &reason.unwrap_or_default())
-            }
-            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => Ok(()),
+        match stopped_child(event) {
+            Some((actor, error)) => handler::lost(&me, state, actor, &error),
+            None => Ok(()),
         }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Message {
+    /// The registry has changed.
+    Feed(Feed, Handled),
+    /// Start this endpoint's arbiter: its restart delay is over.
+    Start(String),
+    /// Crash an actor, for tests.
+    Crash {
+        endpoint: String,
+        /// Crash the actor of this pool. `None` = crash the arbiter of the endpoint.
+        pool: Option<String>,
+    },
+}
+
+pub(crate) struct State {
+    leader: LeaderHandle,
+    registry: Arc<dyn RegistryPort>,
+    policy: RestartPolicy,
+    /// The arbiters, by endpoint.
+    arbiters: Children<String, ActorRef<arbiter::Message>>,
+    /// Sessions whose statements may start, according to the last change of each session.
+    open: BTreeSet<SessionId>,
+    _pump: AbortOnDrop,
+}
+
+impl State {
+    fn new(me: &ActorRef<Message>, arguments: Arguments) -> Self {
+        let Arguments { leader, policy } = arguments;
+        let registry = Arc::clone(leader.registry());
+        Self {
+            _pump: pump::start(registry.as_ref(), me, Message::Feed),
+            leader,
+            registry,
+            policy,
+            arbiters: Children::new(policy),
+            open: BTreeSet::new(),
+        }
+    }
+
+    /// Returns those of `sessions` that now allow their statements to start but did not before, or the reverse.
+    fn opened_or_closed(&mut self, sessions: Vec<SessionId>) -> Vec<SessionId> {
+        let open = self.registry.are_open(&sessions);
+        let mut changed = Vec::new();
+        for (session, open) in sessions.into_iter().zip(open) {
+            if open && self.open.insert(session.clone()) || !open && self.open.remove(&session) {
+                changed.push(session);
+            }
+        }
+        changed
     }
 }

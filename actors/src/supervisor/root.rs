@@ -172,7 +172,7 @@ fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> Abo
             }
         }
     }));
-    AbortOnDrop(task.abort_handle())
+    AbortOnDrop::new(task)
 }
 
 /// The main actors of a node. A node without leases needs neither the lease renewer nor the failure detector.

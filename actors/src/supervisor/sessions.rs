@@ -317,5 +317,5 @@ fn fail(me: &Me, state: &mut State, id: &SessionId, epoch: u64, why: String) {
         sleep(Duration::from_secs(1)).await;
         let _ = me.cast(Message::TasksFinished(failed));
     });
-    state.children.hold(id, &task);
+    state.children.hold(id, task);
 }

@@ -13,7 +13,7 @@ use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, NodeIdentity, RaftRegistry};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
@@ -103,8 +103,7 @@ impl Controller {
     async fn watch(&mut self) {
         let mut changes = self.launcher.service.batch_changes();
         let leadership = self.launcher.registry.leadership();
-        let mut clock = interval(INTERVAL);
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut clock = libra_actors::every(INTERVAL);
         loop {
             let is_tick = tokio::select! {
                 _ = clock.tick() => true,

@@ -18,7 +18,7 @@ use libra_service::{BackgroundService, RaftRegistry};
 use libra_storage::ResultStore;
 use libra_storage::files::{BatchFileError, BatchFileKey, StoredBatchFile};
 use libra_storage::history::History;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between two checks for old batches and lost copies.
@@ -43,8 +43,7 @@ pub(crate) async fn run(
     history: History,
 ) {
     let leadership = registry.leadership();
-    let mut clock = interval(CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CHECK_INTERVAL);
     let mut swept = Instant::now();
     loop {
         clock.tick().await;
@@ -216,8 +215,7 @@ pub(crate) async fn clean(
     results: ResultStore,
     history: History,
 ) {
-    let mut clock = interval(CLEANING_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CLEANING_INTERVAL);
     loop {
         clock.tick().await;
         let config = service.config();

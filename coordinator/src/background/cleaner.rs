@@ -7,14 +7,12 @@ use std::time::Duration;
 use libra_proto::types::JobId;
 use libra_service::RaftRegistry;
 use libra_storage::ResultStore;
-use tokio::time::{MissedTickBehavior, interval};
 
 const CLEANING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Deletes old files again and again. Never returns.
 pub(super) async fn run(registry: RaftRegistry, results: ResultStore) {
-    let mut clock = interval(CLEANING_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CLEANING_INTERVAL);
     loop {
         clock.tick().await;
         match clean(&registry, &results).await {

@@ -11,7 +11,6 @@ use libra_actors::handover::{move_session_away, new_owner};
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_proto::registry::Unreachable;
 use libra_service::{Endpoints, RaftRegistry};
-use tokio::time::{MissedTickBehavior, interval};
 
 use crate::leases::NodeLeases;
 
@@ -23,8 +22,7 @@ const MIN_OUTAGE: Duration = Duration::from_millis(2_500);
 /// Moves sessions to other nodes if this node has lost the connection to their Spark endpoint. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, leases: NodeLeases, endpoints: Endpoints) {
     let mut outages = Outages::default();
-    let mut clock = interval(CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CHECK_INTERVAL);
     loop {
         clock.tick().await;
         let lost = outages.update(endpoints.down().collect(), Instant::now());

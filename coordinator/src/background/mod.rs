@@ -34,7 +34,6 @@ use libra_proto::registry::{RelocateSession, command};
 use libra_service::{BackgroundService, RaftRegistry};
 use libra_storage::ResultStore;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
 use uuid::Uuid;
 
 use crate::bootstrap;
@@ -96,8 +95,7 @@ pub(crate) fn start(
 
 /// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
 async fn keep_shared_session(registry: RaftRegistry, service: BackgroundService) {
-    let mut clock = interval(SHARED_SESSION_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(SHARED_SESSION_INTERVAL);
     loop {
         clock.tick().await;
         if !registry.has_shared_session() {

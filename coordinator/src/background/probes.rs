@@ -11,7 +11,7 @@ use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::spark::{Client, ClientOptions, Endpoint};
 use libra_config::Config;
 use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Time between two connection attempts to an endpoint.
@@ -121,8 +121,7 @@ fn probed_endpoints(endpoints: &Endpoints, launches: bool) -> Vec<String> {
 }
 
 async fn probe_ports(endpoints: Endpoints, launches: bool, port_probe: PortProbe) {
-    let mut clock = interval(PORT_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(PORT_INTERVAL);
     loop {
         clock.tick().await;
         let names = probed_endpoints(&endpoints, launches);
@@ -151,8 +150,7 @@ async fn probe_port(endpoints: &Endpoints, name: &str, port_probe: PortProbe) {
 /// Checks whether the SparkContext runs, on all endpoints that accept connections. Never returns.
 async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
     let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
-    let mut clock = interval(CONTEXT_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CONTEXT_INTERVAL);
     loop {
         clock.tick().await;
         let names = probed_endpoints(&endpoints, launches);

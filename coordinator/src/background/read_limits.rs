@@ -8,7 +8,6 @@ use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BytesRead, TimeOut, command};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, RaftRegistry};
-use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between two checks. The interval is short, because the byte counts may already be a second old.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -16,8 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Checks the running statements again and again. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
     let leadership = registry.leadership();
-    let mut clock = interval(CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CHECK_INTERVAL);
     loop {
         clock.tick().await;
         let Some(term) = *leadership.borrow() else {

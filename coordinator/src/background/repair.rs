@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort};
-use libra_proto::peer::FileId;
 use libra_proto::registry::{Holder, PutHolders, ResultManifest, command};
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::registry::UnderReplicated;
@@ -218,7 +217,7 @@ async fn copy(
     target: NodeId,
 ) -> Result<(), String> {
     let manifest = &found.manifest;
-    let file = file_of(found.job, manifest);
+    let file = libra_storage::file_id(found.job, manifest);
     let limit = COPY_TIMEOUT + Duration::from_secs(file.length / MIN_BYTES_PER_SECOND);
     let mut last_error = String::new();
     for holder in &found.reachable_holders {
@@ -229,15 +228,6 @@ async fn copy(
         }
     }
     Err(last_error)
-}
-
-fn file_of(job: JobId, manifest: &ResultManifest) -> FileId {
-    FileId {
-        job: job.0,
-        epoch: manifest.epoch,
-        length: manifest.file_length,
-        hash: manifest.file_hash,
-    }
 }
 
 /// Adds `target` to the holders of the result in the registry.

@@ -10,7 +10,7 @@ use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
 use libra_service::{BackgroundService, RaftRegistry};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -33,8 +33,7 @@ pub(crate) async fn run(
 ) {
     let leadership = registry.leadership();
     let mut servers: BTreeMap<String, Server> = BTreeMap::new();
-    let mut clock = interval(INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(INTERVAL);
     loop {
         let now = clock.tick().await;
         if leadership.borrow().is_none() {

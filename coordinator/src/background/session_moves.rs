@@ -22,7 +22,7 @@ use libra_proto::sql::may_change_session;
 use libra_proto::types::JobId;
 use libra_service::{Endpoints, RaftRegistry, losses};
 use libra_storage::live::LiveStatuses;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::sleep;
 use uuid::Uuid;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -49,8 +49,7 @@ pub(crate) async fn run(
         silent: BTreeMap::new(),
         warm: BTreeSet::new(),
     };
-    let mut clock = interval(CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(CHECK_INTERVAL);
     loop {
         clock.tick().await;
         servers.check().await;

@@ -11,7 +11,6 @@ use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_proto::registry::{RecordUsage, StatementRecord, StatementUsage, Usage, command};
 use libra_proto::types::JobId;
 use libra_service::{BackgroundService, MeasuredUsage, RaftRegistry};
-use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between two checks of the usage numbers. Spark reports the numbers several times per interval.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -25,8 +24,7 @@ const MAX_BATCH: usize = 5_000;
 /// Records usage again and again. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
     let leadership = registry.leadership();
-    let mut clock = interval(INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(INTERVAL);
     let mut open = OpenStatements::default();
     loop {
         clock.tick().await;

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 
 /// After its watchdog was killed, a coordinator has this much time to hand over its sessions and exit.
 pub(crate) const ORPHAN_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,8 +132,7 @@ impl BootReporter {
     /// Sends the [`BootInfo`] whenever it has changed, until the watchdog is gone or the node shuts down.
     pub(crate) async fn run(mut self, service: BackgroundService) {
         let mut boots = service.options().process.identity.subscribe();
-        let mut clock = interval(CHECK_INTERVAL);
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut clock = libra_actors::every(CHECK_INTERVAL);
         let mut sent = None;
         loop {
             tokio::select! {

@@ -42,6 +42,7 @@ pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
 pub use replicate::CopyError;
 pub(crate) use replicate::{CopyLength, IncomingCopy, ReceiveError};
+pub use store::cache::file_id;
 pub use store::growth::Segment;
 pub use store::{Disk, Interrupted, Threads};
 pub use store::{Limits, ReplicaRegistry, ResultStore, StoreOptions, StoredResult};

@@ -14,10 +14,9 @@ use crate::fair::model::Candidate;
 use crate::ports::Proposed;
 use crate::pump::{AbortOnDrop, Handled};
 
-use super::message::{Changes, Message};
 use super::pool::{self, CandidateRequest, PoolActor};
 use super::round::Round;
-use super::state::{Phase, State};
+use super::{Changes, Message, Phase, State};
 
 type Me = ActorRef<Message>;
 
@@ -178,7 +177,7 @@ fn decide(me: &Me, state: &mut State) {
     });
     state.phase = Phase::Assigning {
         jobs: assignments.by_pool,
-        _task: AbortOnDrop(task.abort_handle()),
+        _task: AbortOnDrop::new(task),
     };
 }
 
@@ -217,7 +216,7 @@ async fn assigned(me: &Me, state: &mut State, result: &Proposed) {
         sleep(PAUSE).await;
         let _ = me.cast(Message::Check);
     });
-    state.retry_timer = Some(AbortOnDrop(task.abort_handle()));
+    state.retry_timer = Some(AbortOnDrop::new(task));
 }
 
 fn refresh_pools(state: &State, jobs: BTreeMap<String, Vec<JobId>>) {

@@ -9,19 +9,23 @@
 //! next round.
 
 mod handler;
-mod message;
 mod pool;
 mod round;
-mod state;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use libra_proto::types::{JobId, SessionId};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 
+use crate::children::{Children, stopped_child};
+use crate::fair::model::Candidate;
 use crate::leader::LeaderHandle;
+use crate::ports::{Proposed, RegistryPort};
+use crate::pump::{AbortOnDrop, Handled};
 use crate::restart::RestartPolicy;
 
-pub(crate) use message::{Changes, Message};
 pub use round::{Assignments, Round};
-use state::State;
 
 pub(crate) struct Arbiter;
 
@@ -61,14 +65,100 @@ impl Actor for Arbiter {
         event: SupervisionEvent,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        match event {
-            SupervisionEvent::ActorFailed(cell, error) => {
-                handler::lost(&me, state, cell.get_id(), &error.to_string())
-            }
-            SupervisionEvent::ActorTerminated(cell, _, reason) => {
-                handler::lost(&me, state, cell.get_id(), &reason.unwrap_or_default())
-            }
-            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => Ok(()),
+        match stopped_child(event) {
+            Some((actor, error)) => handler::lost(&me, state, actor, &error),
+            None => Ok(()),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Message {
+    /// Changes of the registry that may concern this endpoint. [`Handled`] is dropped when all actors that get
+    /// the changes have handled them.
+    Changed(Changes, Arc<Handled>),
+    /// Some changes were missed, so all pools of this endpoint must read their statements again.
+    Reread(Arc<Handled>),
+    /// Check whether a slot can be assigned.
+    Check,
+    /// The response of a pool: the statements that it would start next.
+    Offered {
+        round: u64,
+        pool: String,
+        /// The statements that the pool would start next, in the order in which they would start.
+        candidates: Vec<Candidate>,
+    },
+    /// Outcome of the pending batch of assignments.
+    Assigned(Proposed),
+    /// Start this pool's actor: its restart delay is over.
+    StartPool(String),
+    /// Crash the actor of this pool, for tests.
+    CrashPool(String),
+}
+
+/// The ids of the statements and sessions that have changed in the registry.
+#[derive(Debug)]
+pub(crate) struct Changes {
+    /// Statements of this endpoint, by pool.
+    pub(crate) jobs: BTreeMap<String, Vec<JobId>>,
+    /// Statements that the registry no longer has. Their pool is unknown.
+    pub(crate) forgotten: Vec<JobId>,
+    /// Sessions that have opened or closed. Only the statements of an open session may start.
+    pub(crate) sessions: Arc<[SessionId]>,
+    /// Whether slots, scheduling orders or pools have changed.
+    pub(crate) settings: bool,
+}
+
+impl Changes {
+    /// Whether there is nothing to send to the arbiter.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.jobs.is_empty()
+            && self.forgotten.is_empty()
+            && self.sessions.is_empty()
+            && !self.settings
+    }
+}
+
+pub(crate) struct State {
+    endpoint: String,
+    leader: LeaderHandle,
+    registry: Arc<dyn RegistryPort>,
+    pools: Children<String, ActorRef<pool::Message>>,
+    phase: Phase,
+    /// Whether the registry has changed since the current round began.
+    has_changed: bool,
+    /// Number of the current round. Responses to earlier rounds are ignored.
+    rounds: u64,
+    /// Timer that starts the next round after a pause.
+    retry_timer: Option<AbortOnDrop>,
+}
+
+/// What the arbiter waits for in the current round.
+#[derive(Debug)]
+enum Phase {
+    Idle,
+    /// Waits for the candidates of the pools.
+    Asking(Round),
+    /// Waits for the commit of a batch of assignments.
+    Assigning {
+        /// The statements of the batch, by pool.
+        jobs: BTreeMap<String, Vec<JobId>>,
+        /// Aborts the proposal when the actor stops.
+        _task: AbortOnDrop,
+    },
+}
+
+impl State {
+    fn new(arguments: Arguments) -> Self {
+        Self {
+            endpoint: arguments.endpoint,
+            registry: Arc::clone(arguments.leader.registry()),
+            leader: arguments.leader,
+            pools: Children::new(arguments.policy),
+            phase: Phase::Idle,
+            has_changed: false,
+            rounds: 0,
+            retry_timer: None,
         }
     }
 }

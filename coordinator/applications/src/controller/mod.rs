@@ -25,7 +25,7 @@ use libra_service::{
 };
 use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::attempt::{self, Attempt};
@@ -61,8 +61,7 @@ pub async fn run(
     if controller.service.config().launches() {
         controller.prepare().await;
     }
-    let mut clock = interval(if launches { INTERVAL } else { IDLE_INTERVAL });
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(if launches { INTERVAL } else { IDLE_INTERVAL });
     // SIGCHLD starts a check as soon as a driver on this machine dies. So its session does not wait for the next tick.
     let mut exits = launches.then(|| signal(SignalKind::child()).ok()).flatten();
     loop {

@@ -13,7 +13,7 @@ use libra_actors::spark::{
     Client, ClientOptions, GrantMessage, Revision, SparkError, SparkErrorKind, SparkOperation,
 };
 use parking_lot::Mutex;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 use crate::{BackgroundService, Service};
 
@@ -200,8 +200,7 @@ impl BackgroundService {
     /// Asks the plug-ins about their operations, and pushes changed pools to them. Never returns.
     pub async fn watch_spark_operations(self, options: ClientOptions) {
         let mut servers = BTreeMap::new();
-        let mut clock = interval(INTERVAL);
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut clock = libra_actors::every(INTERVAL);
         let mut forgotten_at = Instant::now();
         loop {
             let now = clock.tick().await;

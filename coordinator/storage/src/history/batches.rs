@@ -253,13 +253,7 @@ impl History {
                  WHERE ended_ms >= ?2 AND ended_ms < ?3 GROUP BY 1",
             )?;
             let bounds = [BATCHES_PER_BLOCK, request.since_ms, request.until_ms];
-            let blocks = query.query_map(bounds, |row| {
-                Ok(HistoryBlock {
-                    number: row.get(0)?,
-                    statements: row.get(1)?,
-                    sum: row.get(2)?,
-                })
-            })?;
+            let blocks = query.query_map(bounds, super::block_of)?;
             Ok(blocks.collect::<Result<_, _>>()?)
         })
         .await

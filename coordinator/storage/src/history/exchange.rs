@@ -310,13 +310,7 @@ impl History {
                 request.since_ms,
                 request.until_ms
             ];
-            let blocks = query.query_map(bounds, |row| {
-                Ok(HistoryBlock {
-                    number: row.get(0)?,
-                    statements: row.get(1)?,
-                    sum: row.get(2)?,
-                })
-            })?;
+            let blocks = query.query_map(bounds, super::block_of)?;
             Ok(blocks.collect::<Result<_, _>>()?)
         })
         .await

@@ -31,3 +31,13 @@ pub use exchange::exchange;
 pub use filter::{CONDITIONS, Condition, STATES, StatementFilter, Values, run_time_ms};
 pub use profiles::profile_of;
 pub use record::{record, record_usage};
+
+/// Reads a row with the number of a block, the count of its ids, and their sum.
+fn block_of(row: &rusqlite::Row<'_>) -> rusqlite::Result<libra_proto::peer::HistoryBlock> {
+    let (number, statements, sum) = row.try_into()?;
+    Ok(libra_proto::peer::HistoryBlock {
+        number,
+        statements,
+        sum,
+    })
+}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use libra_actors::panic_exit::exit_on_panic;
 use libra_proto::types::NodeId;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::live::from_wire;
@@ -29,8 +29,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// May be dropped at any time. The last received statuses are kept then.
 pub async fn relay(peers: Peers, live: LiveStatuses, contacts: Contacts) {
     let mut watched: HashMap<NodeId, AbortOnDropHandle<()>> = HashMap::new();
-    let mut clock = interval(NODE_CHECK_INTERVAL);
-    clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut clock = libra_actors::every(NODE_CHECK_INTERVAL);
     loop {
         clock.tick().await;
         let others: Vec<NodeId> = peers.others().iter().map(|node| node.node_id).collect();

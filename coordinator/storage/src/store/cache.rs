@@ -27,7 +27,7 @@ pub(crate) struct CachedFile {
 const MAX_FILES: usize = 64;
 
 /// The id of a manifest's file.
-pub(crate) fn file_id(job: JobId, manifest: &ResultManifest) -> FileId {
+pub fn file_id(job: JobId, manifest: &ResultManifest) -> FileId {
     FileId {
         job: job.0,
         epoch: manifest.epoch,

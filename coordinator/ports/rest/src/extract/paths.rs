@@ -49,14 +49,21 @@ fn id<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Problem
     text.parse().map_err(wrong)
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for SessionPath {
-    type Rejection = Problem;
+/// Implements the extractors of paths with one id. Errors name the id's field.
+macro_rules! paths_with_one_id {
+    ($($path:ty: $field:literal),*) => {$(
+        impl<S: Send + Sync> FromRequestParts<S> for $path {
+            type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let text: String = raw(parts, state).await?;
-        id("sessionId", &text).map(Self)
-    }
+            async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+                let text: String = raw(parts, state).await?;
+                id($field, &text).map(Self)
+            }
+        }
+    )*};
 }
+
+paths_with_one_id!(SessionPath: "sessionId", PoolPath: "name", BatchPath: "batchId", FilePath: "name");
 
 impl<S: Send + Sync> FromRequestParts<S> for StatementPath {
     type Rejection = Problem;
@@ -72,32 +79,5 @@ impl<S: Send + Sync> FromRequestParts<S> for StatementPath {
         let session = text("sessionId").map(|t| id("sessionId", t)).transpose()?;
         let job = id("jobId", text("jobId").unwrap_or_default())?;
         Ok(Self { session, job })
-    }
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for PoolPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let text: String = raw(parts, state).await?;
-        id("name", &text).map(Self)
-    }
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for BatchPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let text: String = raw(parts, state).await?;
-        id("batchId", &text).map(Self)
-    }
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for FilePath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let text: String = raw(parts, state).await?;
-        id("name", &text).map(Self)
     }
 }

@@ -96,8 +96,7 @@ pub(crate) async fn submit(
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query,
             description = "Only batches accepted before this one"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The batches", body = BatchList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
@@ -135,8 +134,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
             description =
                 "How many seconds to wait for the batch to end; 0 by default. The answer comes \
                  after 45 s at the latest, before common proxies time out"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The batch", body = Batch),
@@ -167,8 +165,7 @@ pub(crate) async fn get(
             description = "The first byte to read; 0 by default"),
         ("follow" = Option<bool>, Query,
             description = "Go on until the batch has ended, as `tail -f` does"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The output", content(

@@ -22,8 +22,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Lists the pools, by name.
 #[utoipa::path(get, path = "/api/v1/pools", operation_id = "listPools", tag = "pools",
-    params(("stale" = Option<bool>, Query, description =
-        "Answer from this node's own data, which may be out of date")),
+    params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The pools", body = PoolList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let mut query = head.read_query(&[]);

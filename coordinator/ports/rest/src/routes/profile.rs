@@ -24,8 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     params(
         ("sessionId" = String, Path, description = "The session's id", example = "default"),
         ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The plan, and the slowest step", body = Profile),

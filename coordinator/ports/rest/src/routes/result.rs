@@ -57,8 +57,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("follow" = Option<bool>, Query, description =
             "Also of a statement that has not ended: the rows so far, then the others as they come (not JSON)"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings (JSON)"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The result", content(

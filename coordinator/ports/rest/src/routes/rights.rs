@@ -32,8 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("missing" = Option<bool>, Query, description =
             "List the rights that statements lacked while `rights` was `report` or `on`, and that nobody has \
              granted since"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The grants", body = GrantList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {

@@ -80,8 +80,7 @@ pub(crate) async fn create(
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only sessions after this id"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The sessions", body = SessionList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
@@ -111,8 +110,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}", operation_id = "getSession", tag = "sessions",
     params(
         ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The session", body = Session),

@@ -19,8 +19,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Lists the settings of the cluster.
 #[utoipa::path(get, path = "/api/v1/settings", operation_id = "listSettings", tag = "cluster",
-    params(("stale" = Option<bool>, Query, description =
-        "Answer from this node's own data, which may be out of date")),
+    params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The settings", body = SettingList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let mut query = head.read_query(&[]);

@@ -159,8 +159,7 @@ fn with_headers(mut response: Response, caller: &Caller, submitted: &Submitted) 
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only statements accepted before this one"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The statements", body = StatementList),
@@ -183,8 +182,7 @@ pub(crate) async fn list_of_session(
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only statements accepted before this one"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The statements", body = StatementList)))]
 pub(crate) async fn list_all(
@@ -282,8 +280,7 @@ fn lines(
         ("rows" = Option<u64>, Query, minimum = 0, maximum = 1000,
             description = "How many rows to return; 1000 by default"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The statement", body = Statement),

@@ -56,8 +56,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("since" = Option<String>, Query, description = "The first day, such as 2026-12-01"),
         ("until" = Option<String>, Query, description =
             "The day after the last one. With a time of day, this day still counts"),
-        ("stale" = Option<bool>, Query, description =
-            "Answer from this node's own data, which may be out of date"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The usage", content(
         (UsageList = "application/json"),
