@@ -1,4 +1,4 @@
-//! The renewer renews this node's lease periodically.
+//! Renews this node's lease periodically.
 //!
 //! **Invariant:** a lease runs from the time at which its renewal was sent. A renewal that is not answered in
 //! time does not extend the lease.

@@ -1,8 +1,8 @@
 //! Batches: programs that run once, as with `spark-submit`.
 //!
-//! A batch is in the registry before its driver is launched. While this node leads the cluster, `controller` gives queued
-//! batches a driver, and watches the drivers. If another node becomes the leader, it can safely repeat each step: the
-//! registry admits only one driver for a batch, and the driver asks before the program starts.
+//! A batch is in the registry before its driver is launched. While this node leads the cluster, `controller` gives
+//! queued batches a driver, and watches the drivers. If another node becomes the leader, it can safely repeat each
+//! step: the registry admits only one driver for a batch, and the driver asks before the program starts.
 //!
 //! - [`decide`] has the rules: which batch is next, and what follows from the state of a driver.
 //! - `launch` launches one driver. `target` has one file for each place where drivers run.

@@ -8,8 +8,8 @@
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
 //!
-//! **Invariant:** every process runs under a [`watchdog`] that ends it when this process ends, however that happens, and
-//! all these processes listen only on 127.0.0.1.
+//! **Invariant:** every process runs under a [`watchdog`] that ends it when this process ends, however that happens,
+//! and all these processes listen only on 127.0.0.1.
 
 mod batches;
 mod examples;

@@ -1,5 +1,5 @@
-//! Starts programs that end when this process ends, even if it is killed. Each program is a child of `watchdog.py`, which
-//! watches this process.
+//! Starts programs that end when this process ends, even if it is killed. Each program is a child of `watchdog.py`,
+//! which watches this process.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
@@ -25,9 +25,9 @@ pub(crate) struct Watched {
     pub(crate) pid: Option<u32>,
 }
 
-/// Starts `command` under a watchdog. To end the program, the watchdog sends SIGTERM, and SIGKILL after `grace`. The output
-/// is appended to `log`. Without `log`, [`Watched::take_output`] returns the output. The watchdog holds a shared lock on
-/// the file `lock` until the program has ended. A failure to start the program is reported as an exit status.
+/// Starts `command` under a watchdog. To end the program, the watchdog sends SIGTERM, and SIGKILL after `grace`. The
+/// output is appended to `log`. Without `log`, [`Watched::take_output`] returns the output. The watchdog holds a shared
+/// lock on the file `lock` until the program has ended. A failure to start the program is reported as an exit status.
 pub(crate) fn start(
     command: &Command,
     grace: Duration,

@@ -1,7 +1,7 @@
 //! Locks the data directory, so that only one process uses it.
 //!
-//! After its watchdog was killed, a coordinator still hands over its sessions before it exits. A new process of the node
-//! waits until the old one has exited.
+//! After its watchdog was killed, a coordinator still hands over its sessions before it exits. A new process of the
+//! node waits until the old one has exited.
 //!
 //! **Invariant:** a process locks the directory before it opens its ports, and unlocks it after it has closed them. So
 //! the ports are free when the next process gets the lock.

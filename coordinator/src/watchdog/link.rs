@@ -1,7 +1,7 @@
 //! The socket between a watchdog and its coordinator.
 //!
-//! The coordinator sends a [`BootInfo`] as a line of JSON whenever it changes. The watchdog forwards the signals that it
-//! receives, as one byte each.
+//! The coordinator sends a [`BootInfo`] as a line of JSON whenever it changes. The watchdog forwards the signals that
+//! it receives, as one byte each.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -97,7 +97,8 @@ impl WatchdogLink {
     /// informed.
     ///
     /// The first stop signal completes the future, a second one ends the coordinator at once. Terminals and service
-    /// managers signal both the watchdog and the coordinator, so only the signals that the watchdog forwards are counted.
+    /// managers signal both the watchdog and the coordinator, so only the signals that the watchdog forwards are
+    /// counted.
     pub(crate) fn split(self) -> io::Result<(impl Future<Output = ()>, BootReporter)> {
         let mut signals = Signals::listen()?;
         let mut watchdog = self.from_watchdog;
@@ -111,8 +112,8 @@ impl WatchdogLink {
                     match watchdog.read_u8().await {
                         Ok(signal) if forwarded > 0 => exit_by_signal(signal),
                         Ok(_) => forwarded += 1,
-                        // The watchdog was killed. This process must end soon too, because it keeps the node from starting
-                        // again.
+                        // The watchdog was killed. This process must end soon too, because it keeps the node from
+                        // starting again.
                         Err(_) => {
                             let signal = timeout(ORPHAN_EXIT_TIMEOUT, signals.next()).await;
                             exit_by_signal(signal.unwrap_or(SIGKILL));

@@ -7,8 +7,8 @@
 //! - [`WatchdogLink`]: the socket between the two processes, which is the coordinator's standard input.
 //! - `report`: sends crash reports. `crashes`: decides whether the coordinator is restarted.
 //!
-//! **Invariant:** the watchdog reports a crash only after the operating system has reported that the coordinator process
-//! has ended.
+//! **Invariant:** the watchdog reports a crash only after the operating system has reported that the coordinator
+//! process has ended.
 
 mod crashes;
 mod link;

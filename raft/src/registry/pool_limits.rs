@@ -1,8 +1,8 @@
 //! A pool's `maxRunning`, which holds on all endpoints together.
 //!
 //! **Invariant:** `apply` only checks the limit ([`Registry::room_in_pool`]). If statements wait on several endpoints,
-//! [`Registry::room_to_assign`] divides the room among the endpoints. All arbiters get the same division, so they do not
-//! race for the room, and no endpoint starves.
+//! [`Registry::room_to_assign`] divides the room among the endpoints. All arbiters get the same division, so they do
+//! not race for the room, and no endpoint starves.
 
 use std::collections::BTreeMap;
 

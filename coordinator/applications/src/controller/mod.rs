@@ -155,7 +155,8 @@ impl Controller {
         }
     }
 
-    /// Drops data that this node no longer needs, because the application has left the registry or has another controller.
+    /// Drops data that this node no longer needs, because the application has left the registry or has another
+    /// controller.
     fn forget_others(&mut self, all: &[Application]) {
         let known = all
             .iter()

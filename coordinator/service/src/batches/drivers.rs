@@ -177,7 +177,8 @@ impl Service {
     }
 
     /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
-    /// already tried for a while to send the log to all nodes that should store it. The leader makes missing copies later.
+    /// already tried for a while to send the log to all nodes that should store it. The leader makes missing copies
+    /// later.
     ///
     /// After a cancel or a timeout, the batch ends with the part of the log that is stored.
     async fn end_reported(

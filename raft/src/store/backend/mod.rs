@@ -2,8 +2,8 @@
 //!
 //! [`StorageBackend`] is a trait, so that tests can use a store that loses all unsynced writes, as in a power cut.
 //!
-//! **Invariant:** a write is visible once [`StorageBackend::write`] has returned. It is durable once a [`StorageBackend::sync`] that
-//! started after the write has returned.
+//! **Invariant:** a write is visible once [`StorageBackend::write`] has returned. It is durable once a
+//! [`StorageBackend::sync`] that started after the write has returned.
 
 mod locked;
 mod memory;
