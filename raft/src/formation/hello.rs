@@ -2,6 +2,7 @@
 //! cannot be in its group.
 
 use libra_proto::raft as wire;
+use libra_proto::types::comparable_address;
 use openraft::async_runtime::WatchReceiver;
 use xxhash_rust::xxh3::Xxh3;
 
