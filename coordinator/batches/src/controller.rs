@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::fair::model::{LaunchSpec, PoolShare};
+use libra_actors::fair::model::{PoolShare, SchedulingOrder};
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::BatchId;
@@ -170,7 +170,7 @@ impl Controller {
             .collect();
         let room = MAX_SUBMISSIONS.saturating_sub(submitting.len());
         let config = self.launcher.service.config();
-        let spec = LaunchSpec::from(config.spark.scheduler_mode);
+        let order = SchedulingOrder::from(config.spark.scheduler_mode);
         let defaults = [&self.launcher.launch.conf, &config.spark.conf];
         let next = self.launcher.registry.view(|registry| {
             let launched = registry.launched_batches();
@@ -180,7 +180,7 @@ impl Controller {
                 return Vec::new();
             }
             let live = registry.live_batches().map(AsRef::as_ref);
-            let next = decide::next_launches(live, &submitting, &shares(registry), spec, free);
+            let next = decide::next_launches(live, &submitting, &shares(registry), order, free);
             let records = next.into_iter().filter_map(|id| registry.batch(id));
             if self.machines.is_empty() {
                 return records.map(Arc::clone).collect();

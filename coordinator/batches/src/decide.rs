@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use libra_actors::fair::allocate::grants;
-use libra_actors::fair::model::{Candidate, Contender, LaunchSpec, PoolShare};
+use libra_actors::fair::allocate::assignments;
+use libra_actors::fair::model::{Candidate, Contender, PoolShare, SchedulingOrder};
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::{BatchId, JobId};
 use libra_service::batch_application_id;
@@ -172,7 +172,7 @@ pub(crate) fn next_launches<'a>(
     live: impl Iterator<Item = &'a BatchRecord>,
     submitting: &BTreeSet<BatchId>,
     pools: &BTreeMap<String, PoolShare>,
-    spec: LaunchSpec,
+    order: SchedulingOrder,
     free: u32,
 ) -> Vec<BatchId> {
     let mut contenders: BTreeMap<&str, Contender> = BTreeMap::new();
@@ -195,8 +195,8 @@ pub(crate) fn next_launches<'a>(
         }
     }
     let contenders: Vec<_> = contenders.into_values().collect();
-    let granted = grants(spec, free, &contenders).into_iter();
-    granted.map(|job| BatchId(job.0)).collect()
+    let assigned = assignments(order, free, &contenders).into_iter();
+    assigned.map(|job| BatchId(job.0)).collect()
 }
 
 /// Whether the cluster has room for an executor if all these batches have drivers. `machines` has each machine's memory

@@ -161,15 +161,15 @@ fn pools_share_the_drivers() {
     let mut live = vec![batch(1, "adhoc", BatchState::Running)];
     live.extend((2..8).map(|id| queued(id, "adhoc")));
     live.extend((8..14).map(|id| queued(id, "etl")));
-    let next = |spec, free| -> Vec<u64> {
+    let next = |order, free| -> Vec<u64> {
         let submitting = BTreeSet::from([BatchId(8)]);
-        let launches = next_launches(live.iter(), &submitting, &pools, spec, free);
+        let launches = next_launches(live.iter(), &submitting, &pools, order, free);
         launches.into_iter().map(|id| id.0).collect()
     };
-    assert_eq!(next(LaunchSpec::Fair, 0), [0_u64; 0]);
+    assert_eq!(next(SchedulingOrder::Fair, 0), [0_u64; 0]);
     // Batch 8 takes one of the free drivers.
-    assert_eq!(next(LaunchSpec::Fair, 5), [9, 10, 2, 11]);
-    assert_eq!(next(LaunchSpec::Fifo, 4), [2, 3, 4]);
+    assert_eq!(next(SchedulingOrder::Fair, 5), [9, 10, 2, 11]);
+    assert_eq!(next(SchedulingOrder::Fifo, 4), [2, 3, 4]);
     // Batch 8 counts for the limit of its pool.
     let limited = PoolShare {
         max_running: Some(2),
@@ -177,7 +177,7 @@ fn pools_share_the_drivers() {
     };
     let pools = BTreeMap::from([("etl".to_owned(), limited)]);
     let submitting = BTreeSet::from([BatchId(8)]);
-    let launches = next_launches(live.iter(), &submitting, &pools, LaunchSpec::Fair, 5);
+    let launches = next_launches(live.iter(), &submitting, &pools, SchedulingOrder::Fair, 5);
     assert_eq!(launches, [9, 2, 3, 4].map(BatchId));
 }
 
