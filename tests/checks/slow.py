@@ -1,0 +1,133 @@
+"""Chooses among the slow tests, which tests/slow.toml lists. `tests/run` calls this.
+
+    slow.py list [WORD]...    the slow tests; with words, those of that turn or with that text in their name
+    slow.py due               the slow tests that CI runs for this commit; the reasons go to standard error
+    slow.py check TESTS.json  shows that each test runs within ten commits; the file is from `cargo nextest list`
+
+A slow test is due in its turn, and if a file of its subject has changed. A test that is not listed always runs.
+"""
+
+import collections
+import dataclasses
+import fnmatch
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tomllib
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TABLE = "tests/slow.toml"
+TURNS = 10
+
+
+@dataclasses.dataclass
+class SlowTest:
+    name: str
+    turn: int
+    subject: str
+    # Patterns of the files that the test is about. `*` also matches `/`.
+    files: list
+
+
+def git(*arguments):
+    """The lines that git prints; none if it fails."""
+    return subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True).stdout.splitlines()
+
+
+def slow_tests(text):
+    subjects = tomllib.loads(text).get("subject", {})
+    return [
+        SlowTest(name, turn, subject, rows["files"])
+        for subject, rows in subjects.items()
+        for name, turn in rows["turns"].items()
+    ]
+
+
+def base():
+    """The commit that changes are counted from: LIBRA_TEST_BASE, or the last one that was pushed, or the one before."""
+    named = os.environ.get("LIBRA_TEST_BASE", "")
+    # For the first push of a branch, GitHub names a commit of zeros.
+    if named.strip("0"):
+        found = git("merge-base", named, "HEAD")
+        return found[0] if found else sys.exit(f"LIBRA_TEST_BASE is `{named}`; it must be a commit of this repository")
+    pushed = git("merge-base", "@{upstream}", "HEAD")
+    return pushed[0] if pushed and pushed != git("rev-parse", "HEAD") else "HEAD~1"
+
+
+def own_files(test):
+    """The Rust files that define a test of this name."""
+    return git("grep", "--untracked", "-lF", f"fn {test.name.rpartition('::')[2]}(", "--", "*.rs")
+
+
+def why_due(test, commits, changed=(), is_new=False):
+    """Why `test` runs for a commit with this number in the history, or None."""
+    if commits % TURNS == test.turn:
+        return "it is its turn"
+    if is_new:
+        return "it is new"
+    for pattern in (test.files + own_files(test)) if changed else ():
+        for path in fnmatch.filter(changed, pattern):
+            return f"{path} has changed"
+    return None
+
+
+def due(tests):
+    if git("rev-parse", "--is-shallow-repository") != ["false"]:
+        sys.exit("the choice of slow tests needs the whole history of git: run `git fetch --unshallow`, or `tests/run all`")
+    since = base()
+    commits = int(git("rev-list", "--count", "HEAD")[0])
+    changed = git("diff", "--name-only", "--no-renames", since) + git("ls-files", "--others", "--exclude-standard")
+    known = {test.name for test in slow_tests("\n".join(git("show", f"{since}:{TABLE}")))}
+    print(f"turn {commits % TURNS}; {len(changed)} files have changed since {since}", file=sys.stderr)
+    for test in tests:
+        if reason := why_due(test, commits, changed, test.name not in known):
+            print(f"  {test.name}: {reason}", file=sys.stderr)
+            print(test.name)
+
+
+def check(tests, promises, listed):
+    """Plays ten commits that change nothing. Returns what is wrong."""
+    cases = [(name, case) for suite in listed["rust-suites"].values() for name, case in suite["testcases"].items()]
+    faults = [f"{name} is ignored, so it never runs" for name, case in cases if case["ignored"]]
+    stages = (ROOT / "tests/run").read_text()
+    exists = collections.Counter(name for name, _ in cases)
+    exists.update(test.name for test in tests if f'is_chosen "{test.name}"' in stages)
+    slow = collections.Counter(test.name for test in tests)
+    never = set(slow)
+    for commits in range(TURNS):
+        chosen = [test.name for test in tests if why_due(test, commits)]
+        never -= set(chosen)
+        print(f"commit {commits}: {len(exists.keys() - slow.keys())} fast tests, and {len(chosen)} slow ones")
+    faults += [f"{name} has no turn; turns are 0 to {TURNS - 1}" for name in never]
+    faults += [f"{name} is listed twice" for name, count in slow.items() if count > 1]
+    faults += [f"{exists[name]} tests are called {name}; one must be" for name in slow if exists[name] != 1]
+    tracked = git("ls-files", "--cached", "--others", "--exclude-standard")
+    patterns = {(test.subject, pattern) for test in tests for pattern in test.files}
+    faults += [f"{subject}: no file is {it}" for subject, it in patterns if not fnmatch.filter(tracked, it)]
+    for promise, names in promises.items():
+        faults += [f"{promise}: {name} must exist and always run" for name in names if name in slow or name not in exists]
+    return sorted(faults)
+
+
+def main(command="", *arguments):
+    text = (ROOT / TABLE).read_text()
+    tests = slow_tests(text)
+    if command == "list":
+        for test in tests:
+            if not arguments or any(it == str(test.turn) if it.isdigit() else it in test.name for it in arguments):
+                print(test.name)
+    elif command == "due":
+        due(tests)
+    elif command == "check" and len(arguments) == 1:
+        listed = json.loads(pathlib.Path(arguments[0]).read_text())
+        if faults := check(tests, tomllib.loads(text)["promises"], listed):
+            sys.exit("\n".join(f"{TABLE}: {fault}" for fault in faults))
+        print(f"each test runs within {TURNS} commits")
+    else:
+        sys.exit(__doc__)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
