@@ -2,6 +2,7 @@
 
     slow.py list [WORD]...    the slow tests; with words, those of that turn or with that text in their name
     slow.py due               the slow tests that CI runs for this commit; the reasons go to standard error
+    slow.py promises          the tests of the three promises
     slow.py check TESTS.json  shows that each test runs within ten commits; the file is from `cargo nextest list`
 
 A slow test is due in its turn, and if a file of its subject has changed. A test that is not listed always runs.
@@ -118,6 +119,8 @@ def main(command="", *arguments):
         for test in tests:
             if not arguments or any(it == str(test.turn) if it.isdigit() else it in test.name for it in arguments):
                 print(test.name)
+    elif command == "promises":
+        print("\n".join(name for names in tomllib.loads(text)["promises"].values() for name in names))
     elif command == "due":
         due(tests)
     elif command == "check" and len(arguments) == 1:
