@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use libra_proto::raft::AddLearner;
 use libra_proto::raft::change_members_request::Change;
 use libra_proto::types::NodeId;
@@ -47,7 +48,7 @@ impl Handle {
     ) -> Result<(), ChangeError> {
         let (node_id, address) = (node_id.0, address.into());
         let learner = AddLearner { node_id, address };
-        self.change(&Change::AddLearner(learner)).await
+        self.change(Change::AddLearner(learner)).await
     }
 
     /// Gives a learner a vote once it has caught up.
@@ -55,7 +56,7 @@ impl Handle {
     /// # Errors
     /// [`ChangeError::Refused`] for a node that is not in the group; [`ChangeError::TimedOut`].
     pub async fn promote(&self, node_id: NodeId) -> Result<(), ChangeError> {
-        self.change(&Change::Promote(node_id.0)).await
+        self.change(Change::Promote(node_id.0)).await
     }
 
     /// Removes a node from the group. If the node is the leader, it first hands over leadership. Does nothing if the
@@ -64,7 +65,7 @@ impl Handle {
     /// # Errors
     /// [`ChangeError::Refused`] for the last voter; [`ChangeError::TimedOut`].
     pub async fn remove(&self, node_id: NodeId) -> Result<(), ChangeError> {
-        self.change(&Change::Remove(node_id.0)).await
+        self.change(Change::Remove(node_id.0)).await
     }
 
     /// Hands leadership to a voter.
@@ -73,45 +74,47 @@ impl Handle {
     /// [`ChangeError::Refused`] for a node without a vote; [`ChangeError::TimedOut`] if the node did not take
     /// over.
     pub async fn transfer_leader(&self, node_id: NodeId) -> Result<(), ChangeError> {
-        self.change(&Change::TransferLeader(node_id.0)).await
+        self.change(Change::TransferLeader(node_id.0)).await
     }
 
     /// Repeats the request to the leader until the change is made or refused, or until the timeout. After the change,
     /// waits until this node knows the new membership.
-    async fn change(&self, change: &Change) -> Result<(), ChangeError> {
-        let inner = &*self.inner;
-        let limit = self.change_timeout;
-        let deadline = Instant::now() + limit;
-        loop {
-            if inner.is_stopped() {
-                return Err(ChangeError::Stopped);
-            }
-            let outcome = match inner.other_leader() {
-                Some(leader) => {
-                    let outcome =
-                        forward::change_members(&inner.peers, leader, change.clone(), deadline);
-                    Box::pin(outcome).await
+    fn change(&self, change: Change) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let (inner, change) = (self.inner(), &change);
+            let limit = self.change_timeout;
+            let deadline = Instant::now() + limit;
+            loop {
+                if inner.is_stopped() {
+                    return Err(ChangeError::Stopped);
                 }
-                None => Box::pin(inner.change_here(change, deadline)).await,
-            };
-            let reason = match outcome {
-                ChangeResponse::Index(index) => {
-                    // A timeout is no error: if the change has removed this node, the node never receives the log
-                    // entry of the change.
-                    let deadline = Instant::now() + inner.lease;
-                    let _ = inner.wait_applied_by(index, deadline).await;
-                    return Ok(());
+                let outcome = match inner.other_leader() {
+                    Some(leader) => {
+                        let outcome =
+                            forward::change_members(&inner.peers, leader, change.clone(), deadline);
+                        Box::pin(outcome).await
+                    }
+                    None => Box::pin(inner.change_here(change, deadline)).await,
+                };
+                let reason = match outcome {
+                    ChangeResponse::Index(index) => {
+                        // A timeout is no error: if the change has removed this node, the node never receives the log
+                        // entry of the change.
+                        let deadline = Instant::now() + inner.lease;
+                        let _ = inner.wait_applied_by(index, deadline).await;
+                        return Ok(());
+                    }
+                    ChangeResponse::Refused(reason) => return Err(ChangeError::Refused { reason }),
+                    ChangeResponse::NotLeader(_) => "no leader is available".to_owned(),
+                    ChangeResponse::Later(reason) => reason,
+                };
+                // Another attempt would time out, and its error would hide the reason why this attempt failed.
+                let is_late = Instant::now() + MIN_ATTEMPT_TIME >= deadline;
+                if is_late || !pause(deadline).await {
+                    return Err(ChangeError::TimedOut { limit, reason });
                 }
-                ChangeResponse::Refused(reason) => return Err(ChangeError::Refused { reason }),
-                ChangeResponse::NotLeader(_) => "no leader is available".to_owned(),
-                ChangeResponse::Later(reason) => reason,
-            };
-            // Another attempt would time out, and its error would hide the reason why this attempt failed.
-            let is_late = Instant::now() + MIN_ATTEMPT_TIME >= deadline;
-            if is_late || !pause(deadline).await {
-                return Err(ChangeError::TimedOut { limit, reason });
             }
-        }
+        })
     }
 }
 

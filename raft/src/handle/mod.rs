@@ -12,9 +12,11 @@ mod snapshot;
 mod writer;
 
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use libra_proto::types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
@@ -45,10 +47,14 @@ pub(crate) use writer::Writer;
 /// Pause between two attempts while there is no leader. An election takes a few hundred milliseconds.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
+/// Hides openraft's types from other crates; the boxed futures of [`Handle`] do the same. Otherwise the compiler proves
+/// again for each future there that all these types are `Send`. That took half the time of checking such a crate.
+type HiddenInner = dyn Deref<Target = Inner> + Send + Sync;
+
 /// A handle to a running node. Clones are cheap.
 #[derive(Clone)]
 pub struct Handle {
-    inner: Arc<Inner>,
+    inner: Arc<HiddenInner>,
     /// Timeout for changes of the group.
     change_timeout: Duration,
 }
@@ -158,20 +164,22 @@ async fn pause(deadline: Instant) -> bool {
 impl Handle {
     pub(crate) fn new(inner: Arc<Inner>) -> Self {
         Self {
-            inner,
+            inner: Arc::new(inner),
             change_timeout: members::CHANGE_TIMEOUT,
         }
     }
 
-    pub(crate) fn inner(&self) -> &Arc<Inner> {
+    pub(crate) fn inner(&self) -> &Inner {
         &self.inner
     }
 
     /// Waits until this node has applied the log up to `index`, at most for
     /// [`Options::propose_timeout`](crate::Options::propose_timeout).
-    pub async fn wait_applied(&self, index: u64) -> Result<(), ReadError> {
-        let deadline = Instant::now() + self.inner.limit;
-        self.inner.wait_applied_by(index, deadline).await
+    pub fn wait_applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.inner.limit;
+            self.inner.wait_applied_by(index, deadline).await
+        })
     }
 
     /// Reads the registry of this node, which may lag behind the leader's; see [`Handle::read_index`]. `read` must be
@@ -220,7 +228,7 @@ impl Handle {
     }
 
     pub fn status(&self) -> Status {
-        let inner = &*self.inner;
+        let inner = self.inner();
         // Copied, because openraft would deadlock if the metrics were borrowed a second time meanwhile.
         let metrics = inner.metrics();
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
@@ -252,10 +260,12 @@ impl Handle {
     }
 
     /// Waits until a leader is known; `None` after `limit`, or if the node stops.
-    pub async fn wait_leader(&self, limit: Duration) -> Option<NodeId> {
-        let has_leader = |metrics: &RaftMetrics| metrics.current_leader.is_some();
-        let wait = self.inner.raft.wait(Some(limit));
-        let metrics = Box::pin(wait.metrics(has_leader, "a leader is known")).await;
-        metrics.ok()?.current_leader.map(NodeId)
+    pub fn wait_leader(&self, limit: Duration) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async move {
+            let has_leader = |metrics: &RaftMetrics| metrics.current_leader.is_some();
+            let wait = self.inner.raft.wait(Some(limit));
+            let metrics = Box::pin(wait.metrics(has_leader, "a leader is known")).await;
+            metrics.ok()?.current_leader.map(NodeId)
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use libra_proto::registry::{Applied, Command};
 use libra_proto::trace;
 use libra_proto::types::NodeId;
@@ -38,48 +39,50 @@ impl Handle {
 
     /// Like [`Handle::propose`], with a deadline. If the deadline passes, the error says whether the command may have
     /// been applied. A caller who only drops the future of [`Handle::propose`] cannot know that.
-    pub async fn propose_by(
+    pub fn propose_by(
         &self,
         command: Command,
         deadline: Instant,
-    ) -> Result<Applied, ProposeError> {
-        let inner = &*self.inner;
-        inner.check_acceptable(&command)?;
-        let command = Arc::new(command);
-        loop {
-            let leader = inner.other_leader();
-            let attempt = match leader {
-                Some(leader) => {
-                    let span = trace::child(|| forward_span(leader));
-                    let forwarded = forward::propose(
-                        &inner.peers,
-                        &inner.command_stream,
-                        leader,
-                        &command,
-                        deadline,
-                    );
-                    Box::pin(forwarded.instrument(span)).await?
-                }
-                None => inner.write(&command, deadline).await?,
-            };
-            match attempt {
-                Attempt::Answer((applied, index)) => {
-                    let span = trace::child(|| apply_span(index));
-                    let here = inner.wait_applied_by(index, deadline);
-                    return match here.instrument(span).await {
-                        Ok(()) => Ok(applied),
-                        Err(error) => Err(ProposeError::unknown(format!(
-                            "applied by the leader, but not yet on this node: {error}"
-                        ))),
-                    };
-                }
-                Attempt::NotLeading(_) if pause(deadline).await => inner.check_running()?,
-                Attempt::NotLeading(elsewhere) => {
-                    let leader = elsewhere.or(leader);
-                    return Err(ProposeError::NotLeader { leader });
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        Box::pin(async move {
+            let inner = self.inner();
+            inner.check_acceptable(&command)?;
+            let command = Arc::new(command);
+            loop {
+                let leader = inner.other_leader();
+                let attempt = match leader {
+                    Some(leader) => {
+                        let span = trace::child(|| forward_span(leader));
+                        let forwarded = forward::propose(
+                            &inner.peers,
+                            &inner.command_stream,
+                            leader,
+                            &command,
+                            deadline,
+                        );
+                        Box::pin(forwarded.instrument(span)).await?
+                    }
+                    None => inner.write(&command, deadline).await?,
+                };
+                match attempt {
+                    Attempt::Answer((applied, index)) => {
+                        let span = trace::child(|| apply_span(index));
+                        let here = inner.wait_applied_by(index, deadline);
+                        return match here.instrument(span).await {
+                            Ok(()) => Ok(applied),
+                            Err(error) => Err(ProposeError::unknown(format!(
+                                "applied by the leader, but not yet on this node: {error}"
+                            ))),
+                        };
+                    }
+                    Attempt::NotLeading(_) if pause(deadline).await => inner.check_running()?,
+                    Attempt::NotLeading(elsewhere) => {
+                        let leader = elsewhere.or(leader);
+                        return Err(ProposeError::NotLeader { leader });
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Proposes a command as the leader of `term`. This node appends the command to its log in that term, or not at
@@ -87,38 +90,40 @@ impl Handle {
     ///
     /// # Errors
     /// [`ProposeError::NotLeader`] if this node does not lead that term; otherwise like [`Handle::propose`].
-    pub async fn propose_as_leader(
+    pub fn propose_as_leader(
         &self,
         term: u64,
         mut command: Command,
-    ) -> Result<Applied, ProposeError> {
-        let inner = &*self.inner;
-        command.leader_term = term;
-        inner.check_acceptable(&command)?;
-        let deadline = Instant::now() + inner.limit;
-        let (responder, answer) = ProgressResponder::complete_only();
-        let write = inner
-            .raft
-            .write(Proposal::from(command))
-            .with_leader(CommittedLeaderId::new(term))
-            .responder(responder);
-        let written = async {
-            write.await.map_err(ProposeError::unknown)?;
-            let stopped = |_closed| ProposeError::unknown("the registry has stopped");
-            answer.await.map_err(stopped)
-        };
-        let span = trace::child(commit_span);
-        let written = timeout_at(deadline, Box::pin(written)).instrument(span.clone());
-        match written.await.map_err(|_elapsed| inner.too_late())?? {
-            Ok(written) => {
-                note_log_id(&span, written.log_id.index, term);
-                let applied = written.data.into_iter().next();
-                applied.ok_or_else(|| ProposeError::unknown("the entry carried no command"))
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        Box::pin(async move {
+            let inner = self.inner();
+            command.leader_term = term;
+            inner.check_acceptable(&command)?;
+            let deadline = Instant::now() + inner.limit;
+            let (responder, answer) = ProgressResponder::complete_only();
+            let write = inner
+                .raft
+                .write(Proposal::from(command))
+                .with_leader(CommittedLeaderId::new(term))
+                .responder(responder);
+            let written = async {
+                write.await.map_err(ProposeError::unknown)?;
+                let stopped = |_closed| ProposeError::unknown("the registry has stopped");
+                answer.await.map_err(stopped)
+            };
+            let span = trace::child(commit_span);
+            let written = timeout_at(deadline, Box::pin(written)).instrument(span.clone());
+            match written.await.map_err(|_elapsed| inner.too_late())?? {
+                Ok(written) => {
+                    note_log_id(&span, written.log_id.index, term);
+                    let applied = written.data.into_iter().next();
+                    applied.ok_or_else(|| ProposeError::unknown("the entry carried no command"))
+                }
+                Err(error) => Err(ProposeError::NotLeader {
+                    leader: inner.detour_of_write(error)?,
+                }),
             }
-            Err(error) => Err(ProposeError::NotLeader {
-                leader: inner.detour_of_write(error)?,
-            }),
-        }
+        })
     }
 }
 

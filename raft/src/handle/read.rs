@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use libra_proto::safety::{self, Safety};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
@@ -132,28 +133,30 @@ impl Handle {
 
     /// Like [`Handle::read_index`], but tests cannot switch the wait off: a quorum has always answered during the
     /// call.
-    pub async fn quorum_round(&self) -> Result<u64, ReadError> {
-        let inner = &*self.inner;
-        let limit = inner.limit;
-        let deadline = Instant::now() + limit;
-        loop {
-            if inner.is_stopped() {
-                return Err(ReadError::Stopped);
+    pub fn quorum_round(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        Box::pin(async move {
+            let inner = self.inner();
+            let limit = inner.limit;
+            let deadline = Instant::now() + limit;
+            loop {
+                if inner.is_stopped() {
+                    return Err(ReadError::Stopped);
+                }
+                let index = match inner.other_leader() {
+                    Some(_) => inner.reads.ask(deadline).await,
+                    None => match inner.read_here(deadline).await? {
+                        Attempt::Answer(index) => Some(index),
+                        Attempt::NotLeading(_) => None,
+                    },
+                };
+                if let Some(index) = index {
+                    return inner.wait_applied_by(index, deadline).await.map(|()| index);
+                }
+                if !pause(deadline).await {
+                    return Err(ReadError::TimedOut { limit });
+                }
             }
-            let index = match inner.other_leader() {
-                Some(_) => inner.reads.ask(deadline).await,
-                None => match inner.read_here(deadline).await? {
-                    Attempt::Answer(index) => Some(index),
-                    Attempt::NotLeading(_) => None,
-                },
-            };
-            if let Some(index) = index {
-                return inner.wait_applied_by(index, deadline).await.map(|()| index);
-            }
-            if !pause(deadline).await {
-                return Err(ReadError::TimedOut { limit });
-            }
-        }
+        })
     }
 }
 

@@ -18,11 +18,12 @@ use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use libra_proto::types::NodeId;
 use tokio::time::{sleep, timeout};
 
-use super::{Handle, Inner};
+use super::{Handle, HiddenInner, Inner};
 use crate::network::peers::ConnectionKind;
 use crate::network::wire::{transfer_to, vote_request_to, vote_response_from};
 use crate::type_config::{
@@ -42,42 +43,44 @@ impl Handle {
     ///
     /// # Cancel safety
     /// If the future is dropped, the election may have started or not.
-    pub async fn replace_leader(&self, dead: NodeId) {
-        let inner = &*self.inner;
-        let Some(here) = inner.position().await else {
-            return;
-        };
-        let is_dead =
-            |it: &VoteResponse| it.vote.committed && it.vote.leader_id.voted_for == dead.0;
-        if !is_dead(&here) {
-            return;
-        }
-        let metrics = inner.metrics();
-        let me = inner.me().0;
-        let voters = metrics.membership_config.voter_ids();
-        let survivors: Vec<_> = voters.filter(|id| *id != dead.0).collect();
-        let earlier = survivors.iter().filter(|id| **id < me).count();
-        let turn = u32::try_from(earlier + 1).unwrap_or(u32::MAX);
-        tokio::spawn(Inner::elect_if_divided(
-            Arc::downgrade(&self.inner),
-            ELECTION_TIMEOUT.saturating_mul(turn),
-        ));
-        let others = survivors.into_iter().filter(|id| *id != me);
-        let others = others.map(|id| async move { Some((id, inner.position_of(id).await?)) });
-        let positions = join_all(others).await.into_iter().flatten();
-        let positions = positions.chain([(me, here)]);
-        let Some((next, position)) =
-            positions.max_by_key(|(id, it)| (it.last_log_id, Reverse(*id)))
-        else {
-            return;
-        };
-        // Nominates `next` only if it still follows the dead leader. Otherwise, `next` has already voted in another
-        // election.
-        if is_dead(&position) {
-            tracing::info!(node_id = next, "the leader has crashed: electing another");
-            let request = TransferLeaderRequest::new(position.vote, next, position.last_log_id);
-            inner.nominate(next, request).await;
-        }
+    pub fn replace_leader(&self, dead: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let inner = self.inner();
+            let Some(here) = inner.position().await else {
+                return;
+            };
+            let is_dead =
+                |it: &VoteResponse| it.vote.committed && it.vote.leader_id.voted_for == dead.0;
+            if !is_dead(&here) {
+                return;
+            }
+            let metrics = inner.metrics();
+            let me = inner.me().0;
+            let voters = metrics.membership_config.voter_ids();
+            let survivors: Vec<_> = voters.filter(|id| *id != dead.0).collect();
+            let earlier = survivors.iter().filter(|id| **id < me).count();
+            let turn = u32::try_from(earlier + 1).unwrap_or(u32::MAX);
+            tokio::spawn(Inner::elect_if_divided(
+                Arc::downgrade(&self.inner),
+                ELECTION_TIMEOUT.saturating_mul(turn),
+            ));
+            let others = survivors.into_iter().filter(|id| *id != me);
+            let others = others.map(|id| async move { Some((id, inner.position_of(id).await?)) });
+            let positions = join_all(others).await.into_iter().flatten();
+            let positions = positions.chain([(me, here)]);
+            let Some((next, position)) =
+                positions.max_by_key(|(id, it)| (it.last_log_id, Reverse(*id)))
+            else {
+                return;
+            };
+            // Nominates `next` only if it still follows the dead leader. Otherwise, `next` has already voted in another
+            // election.
+            if is_dead(&position) {
+                tracing::info!(node_id = next, "the leader has crashed: electing another");
+                let request = TransferLeaderRequest::new(position.vote, next, position.last_log_id);
+                inner.nominate(next, request).await;
+            }
+        })
     }
 }
 
@@ -93,7 +96,7 @@ impl Inner {
     }
 
     /// Checks at the interval `every` whether the votes are divided, and starts another election if they are.
-    async fn elect_if_divided(inner: Weak<Self>, every: Duration) {
+    async fn elect_if_divided(inner: Weak<HiddenInner>, every: Duration) {
         let mut before = None;
         for _ in 0..MAX_ELECTION_CHECKS {
             sleep(every).await;

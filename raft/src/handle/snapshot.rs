@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::Handle;
@@ -26,27 +27,32 @@ impl Handle {
     ///
     /// # Cancel safety
     /// The snapshot may still be written if the future is dropped.
-    pub async fn take_snapshot(&self, limit: Duration) -> Result<TakenSnapshot, SnapshotError> {
-        let inner = &*self.inner;
-        let wanted = self.status().applied_index;
-        let mut newest = inner.snapshots.watch_newest();
-        let deadline = Instant::now() + limit;
-        let mut next = *newest.borrow_and_update();
-        let mut written = false;
-        // A snapshot that was already being written when the request came may cover less than `wanted`. In that case,
-        // the loop requests another snapshot.
-        while next <= wanted {
-            let triggered = inner.raft.trigger().snapshot().await;
-            triggered.map_err(|_| SnapshotError::Stopped)?;
-            match timeout_at(deadline, newest.changed()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(SnapshotError::Stopped),
-                Err(_elapsed) => return Err(SnapshotError::TimedOut { limit }),
+    pub fn take_snapshot(
+        &self,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<TakenSnapshot, SnapshotError>> {
+        Box::pin(async move {
+            let inner = self.inner();
+            let wanted = self.status().applied_index;
+            let mut newest = inner.snapshots.watch_newest();
+            let deadline = Instant::now() + limit;
+            let mut next = *newest.borrow_and_update();
+            let mut written = false;
+            // A snapshot that was already being written when the request came may cover less than `wanted`. In that case,
+            // the loop requests another snapshot.
+            while next <= wanted {
+                let triggered = inner.raft.trigger().snapshot().await;
+                triggered.map_err(|_| SnapshotError::Stopped)?;
+                match timeout_at(deadline, newest.changed()).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(_)) => return Err(SnapshotError::Stopped),
+                    Err(_elapsed) => return Err(SnapshotError::TimedOut { limit }),
+                }
+                next = *newest.borrow_and_update();
+                written = true;
             }
-            next = *newest.borrow_and_update();
-            written = true;
-        }
-        let index = next.saturating_sub(1);
-        Ok(TakenSnapshot { index, written })
+            let index = next.saturating_sub(1);
+            Ok(TakenSnapshot { index, written })
+        })
     }
 }
