@@ -224,7 +224,7 @@ spark:
     deploy-mode: cluster
     # Installation of Spark 4 on this machine that has bin/spark-submit.
     spark-home: /opt/spark
-    # Path or URL of libra-spark-pools.jar for drivers; unset: Libra builds it, with a JDK.
+    # Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     # jar:
     # Applications started ahead, so that new sessions need not wait.
     standby: 0

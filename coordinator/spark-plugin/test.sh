@@ -1,32 +1,47 @@
 #!/bin/sh
-# Builds the plug-in and runs its tests with the jars of a Spark. No server is started.
+# Builds the plug-in and runs its tests. Some of them start a local Spark in their own JVM.
 #
-#   SPARK_HOME=/path/to/spark coordinator/spark-plugin/test.sh
+#   SPARK_HOME=/path/to/spark coordinator/spark-plugin/test.sh [PACKAGE or CLASS]...
+#   coordinator/spark-plugin/test.sh 4.2 [PACKAGE or CLASS]...
+#
+# With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
+# release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
 #
 # Needs a JDK 17 or later, and Maven for the first run, which downloads JUnit.
 set -eu
 
-: "${SPARK_HOME:?set SPARK_HOME to the Spark that the plug-in is tested with}"
 here="$(cd "$(dirname "$0")" && pwd)"
+case "${1:-}" in
+  [0-9]*)
+    releases="$(awk -v version="$1" '$1 "" == version { print $2, $3 }' "$here/spark-versions")"
+    : "${releases:?Spark $1 is not in $here/spark-versions}"
+    build_home="$("$here/spark.sh" "${releases% *}")"
+    SPARK_HOME="$("$here/spark.sh" "${releases#* }")"
+    export SPARK_HOME
+    shift
+    ;;
+  *) build_home="${SPARK_HOME:?set SPARK_HOME to the Spark that the plug-in is tested with, or name a version}" ;;
+esac
+selected=
+for name in "$@"; do
+  case "$name" in
+    *Test) selected="$selected --select-class org.libra.spark.$name" ;;
+    *) selected="$selected --select-package org.libra.spark.$name" ;;
+  esac
+done
 bin="${JAVA_HOME:+$JAVA_HOME/bin/}"
 junit="$("$here/../../tests/jar.sh" org.junit.platform:junit-platform-console-standalone:1.14.5)"
 
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
-"$here/build.sh" "$work/plug-in.jar"
+SPARK_HOME="$build_home" "$here/build.sh" "$work/plug-in.jar"
 class_path="$work/classes:$work/plug-in.jar:$junit:$SPARK_HOME/jars/*"
-# Without a locale, JDK 17 would read the sources as ASCII.
+# Without a locale, JDK 17 would read the sources as ASCII. A short run is cheaper without the optimizing compiler.
 find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
   --release 17 -encoding UTF-8 -proc:none -Xlint:all,-classfile,-path -Werror -cp "$class_path" -d "$work/classes" {} +
 # Spark reads memory of the JVM that is closed to libraries.
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.nio java.util sun.nio.ch)"
-# Only errors: Spark writes a page for each start.
-cat >"$work/log4j2.properties" <<END
-rootLogger.level = error
-rootLogger.appenderRef.stdout.ref = console
-appender.console.type = Console
-appender.console.name = console
-END
 # shellcheck disable=SC2086  # several options
-"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $opened -Dlibra.examples="$here/../../proto/plugin" -Dlog4j2.configurationFile="$work/log4j2.properties" -cp "$class_path" org.junit.platform.console.ConsoleLauncher \
-  execute --select-package org.libra.spark --details summary --disable-banner
+"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $opened -Dlibra.examples="$here/../../proto/plugin" \
+  -cp "$here/src/test/resources:$class_path" org.junit.platform.console.ConsoleLauncher \
+  execute ${selected:---select-package org.libra.spark} --fail-if-no-tests --details summary --disable-banner

@@ -29,7 +29,8 @@ RUN --mount=type=cache,target=/root/.cache/pip \
 RUN --mount=type=cache,target=/root/.cache/pip \
     python3 -m venv /opt/python && /opt/python/bin/pip install pandas==2.3.3 pyarrow==26.0.1
 COPY coordinator/spark-plugin /src
-RUN /src/build.sh /opt/libra-spark-pools.jar
+# The link has the earlier name of the jar, which settings and coordinators still use.
+RUN /src/build.sh /opt/libra/libra-spark.jar && ln -s libra-spark.jar /opt/libra/libra-spark-pools.jar
 
 FROM ${BASE}
 ARG SOURCE_DATE_EPOCH
@@ -44,7 +45,7 @@ RUN mkdir -p /usr/share/man/man1 \
 ENV SPARK_HOME=/opt/spark PYSPARK_PYTHON=/opt/python/bin/python
 COPY --from=build /opt/python /opt/python
 COPY --from=build /opt/venv/lib/python3.11/site-packages/pyspark /opt/spark
-COPY --from=build /opt/libra-spark-pools.jar /opt/libra/libra-spark-pools.jar
+COPY --from=build /opt/libra /opt/libra
 COPY deploy/spark/start.sh /opt/libra/start.sh
 COPY deploy/spark/spark-defaults.conf /opt/spark/conf/spark-defaults.conf
 USER 10002:10002

@@ -23,7 +23,8 @@ MAY_DECLARE = {
     "libra-config": {"libra-proto"},
     "libra-storage": {"libra-config", "libra-raft", "libra-actors", "libra-api"},
     "libra-service": {"libra-storage"},
-    "libra-applications": {"libra-service"},
+    "libra-spark-plugin": set(),
+    "libra-applications": {"libra-service", "libra-spark-plugin"},
     "libra-batches": {"libra-applications"},
     "libra-front": {"libra-service"},
     "libra-rest": {"libra-front"},
@@ -32,7 +33,7 @@ MAY_DECLARE = {
     "libra-livy": {"libra-front"},
     "libra-admin": {"libra-front"},
     "libra-coordinator": {"libra-dev", "libra-cli", "libra-rest", "libra-connect", "libra-flight", "libra-livy", "libra-admin", "libra-batches"},
-    "libra-dev": set(),
+    "libra-dev": {"libra-spark-plugin"},
     "libra-tests": {"libra-api"},
     "libra-whitebox": {"libra-coordinator", "libra-tests"},
 }

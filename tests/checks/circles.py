@@ -1,7 +1,9 @@
-"""Fails if files or folders of one crate import each other in a circle.
+"""Fails if files or folders of one crate, or packages of the plug-in for Spark, import each other in a circle.
 
 Reads the paths in the code outside tests, and follows `pub use` to the file that has the item. Imports from a module's
 own parents or children do not count.
+
+Also fails if a package of the plug-in is too large, or if it uses reflection outside of its package `compat`.
 """
 
 import collections
@@ -15,6 +17,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 USE = re.compile(r"^\s*(?:pub(?:\([^)]*\))? )?use ([^;]*);", re.M)
 PATH = re.compile(r"\b(?:crate|super)(?:::\w+)+")
 TESTS = re.compile(r"\n#\[cfg\((?:all\()?test[^\n]*\]\n(?:#\[.*\n)*mod \w+ \{")
+PLUGIN = ROOT / "coordinator/spark-plugin/src/main/java/org/libra/spark"
+MAX_JAVA_FILES = 20
+JAVA_COMMENT_OR_STRING = re.compile(r'""".*?"""|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\])\'|/\*.*?\*/|//[^\n]*', re.S)
+JAVA_CLASS = re.compile(r"\borg\.libra\.spark((?:\.[a-z]\w*)*)\.[A-Z]")
+REFLECTION = re.compile(r"\b(?:java\.lang\.reflect|Class\.forName|StackWalker|getStackTrace|getMethod\(|getDeclared\w+)")
 
 
 def module_of(path):
@@ -86,13 +93,45 @@ def imports(source):
     return {(module, module_with(path, names)) for module, path in paths}
 
 
-def circles(source):
-    """Groups of neighbours, files or folders, that import each other directly or indirectly. With their imports."""
+def crate_imports(source):
+    """For each two neighbours, files or folders, the modules in which the first imports the second."""
     causes = collections.defaultdict(set)
     for one, other in imports(source):
         shared = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(one, other)))
         if shared < min(len(one), len(other)):
             causes[one[: shared + 1], other[: shared + 1]].add("/".join(one))
+    return causes
+
+
+def java_code():
+    """The plug-in's files without comments and strings, by their paths."""
+    texts = {path.relative_to(PLUGIN): path.read_text(encoding="utf-8") for path in sorted(PLUGIN.rglob("*.java"))}
+    assert texts, f"{PLUGIN} has no sources"
+    return {path: JAVA_COMMENT_OR_STRING.sub("", text) for path, text in texts.items()}
+
+
+def package_imports(code):
+    """For each two packages, the files in which the first imports the second. The root is a package like the others."""
+    causes = collections.defaultdict(set)
+    for path, text in code.items():
+        for package in JAVA_CLASS.findall(text):
+            one, other = ("spark", *path.parent.parts), ("spark", *package.split(".")[1:])
+            if one != other:
+                causes[one, other].add(path.name)
+    return causes
+
+
+def plugin_faults(code):
+    for package, count in collections.Counter(path.parent for path in code).items():
+        if count > MAX_JAVA_FILES:
+            yield f"{PLUGIN / package}: {count} files, but a package may have {MAX_JAVA_FILES}"
+    for path, text in code.items():
+        if path.parts[0] != "compat" and (found := REFLECTION.search(text)):
+            yield f"{PLUGIN / path}: uses {found[0]}, but reflection belongs in the package compat"
+
+
+def circles(causes):
+    """Groups that import each other directly or indirectly. With their imports."""
     arrows = collections.defaultdict(set)
     for one, other in causes:
         arrows[one].add(other)
@@ -117,12 +156,17 @@ def circles(source):
 
 def main():
     workspace = tomllib.loads((ROOT / "Cargo.toml").read_text(encoding="utf-8"))["workspace"]
-    bad = [(crate, circle) for crate in workspace["members"] for circle in circles(ROOT / crate / "src")]
+    bad = [(crate, circle) for crate in workspace["members"] for circle in circles(crate_imports(ROOT / crate / "src"))]
+    code = java_code()
+    bad += [("coordinator/spark-plugin", circle) for circle in circles(package_imports(code))]
     for crate, circle in bad:
         print(f"{crate}/src: a circle of imports:", *circle, sep="\n  ")
     if not bad:
         print("no circle of imports")
-    return 1 if bad else 0
+    faults = list(plugin_faults(code))
+    for fault in faults:
+        print(fault)
+    return 1 if bad or faults else 0
 
 
 if __name__ == "__main__":

@@ -177,7 +177,7 @@ impl Launcher {
         let folder = plugin::folder(config);
         let created = tokio::fs::create_dir_all(&folder).await;
         created.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
-        let jar = plugin::build(&folder, &self.launch.spark_home).await?;
+        let jar = libra_applications::plugin_jar(&folder, &self.launch.spark_home).await?;
         *built = Some(jar.clone());
         Ok(jar)
     }

@@ -828,7 +828,7 @@ static OTHER_KEYS: &[Key] = &[
     ),
     unset(
         "spark.launch.jar",
-        "Path or URL of libra-spark-pools.jar for drivers; unset: Libra builds it, with a JDK",
+        "Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it",
         |c, v| put(&mut c.spark.launch.jar, text(v).map(Some)),
     ),
     one(

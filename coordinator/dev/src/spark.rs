@@ -17,11 +17,7 @@ use crate::server::Server;
 use crate::settings::Settings;
 use crate::{POLL_INTERVAL, Stop, batches, machine, say};
 
-const PLUGIN_SOURCES: &[(&str, &str)] = &include!("../../spark-plugin/sources.rs");
-const PLUGIN_BUILD: &str = include_str!("../../spark-plugin/build.sh");
-/// Path of the plug-in in a release, relative to the program's folder.
-const RELEASED_PLUGIN: &str = "../share/libra/libra-spark-pools.jar";
-const PLUGIN_CLASS: &str = "org.libra.spark.PoolInterceptor";
+const PLUGIN_CLASS: &str = "org.libra.spark.LibraInterceptor";
 const SERVER_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
 /// Text in the server's log that means that the server accepts requests.
 const STARTED: &str = "Spark Connect server started at";
@@ -44,46 +40,16 @@ pub(crate) struct Spark {
 /// Builds Libra's plug-in for Spark, which protects concurrent users from each other. Spark also runs without the
 /// plug-in, so a failed build is only reported. A release of Libra includes the built plug-in and needs no JDK.
 pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
-    let program = std::env::current_exe().ok()?;
-    let released = program.parent()?.join(RELEASED_PLUGIN);
-    if released.is_file() {
-        return Some(released);
-    }
-    let folder = cache_folder().ok()?.join("spark-plugin");
-    let jar = folder.join("libra-spark-pools.jar");
-    let is_built = |(name, text): &(&str, &str)| {
-        fs::read_to_string(folder.join(name)).is_ok_and(|built| built == *text)
-    };
-    if jar.is_file() && PLUGIN_SOURCES.iter().all(is_built) {
+    if let Some(jar) = libra_spark_plugin::shipped(&pyspark.home) {
         return Some(jar);
     }
-    let build = || -> Result<()> {
-        // Sources of an older version must be removed: they would be compiled too.
-        remove(&folder)?;
-        fs::create_dir_all(&folder)?;
-        let script = folder.join("build.sh");
-        fs::write(&script, PLUGIN_BUILD)?;
-        for (name, text) in PLUGIN_SOURCES {
-            let file = folder.join(name);
-            fs::create_dir_all(file.parent().unwrap_or(&folder))?;
-            fs::write(file, text)?;
-        }
-        let output = Command::new("sh")
-            .arg(&script)
-            .arg(&jar)
-            .env("SPARK_HOME", &pyspark.home)
-            .output()?;
-        if !output.status.success() {
-            bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
-        }
-        Ok(())
-    };
-    match build() {
-        Ok(()) => Some(jar),
+    let folder = cache_folder().ok()?.join("spark-plugin");
+    match libra_spark_plugin::build(&pyspark.home, &folder) {
+        Ok(jar) => Some(jar),
         Err(error) => {
             say(&format!(
                 "Spark runs without Libra's plug-in, so two people who write one table at the same time can lose rows \
-                 (coordinator/spark-plugin/README.md). To build it needs a JDK of version 17 or later: {error:#}"
+                 (coordinator/spark-plugin/README.md). To build it needs a JDK of version 17 or later: {error}"
             ));
             None
         }
@@ -323,7 +289,7 @@ mod tests {
         assert_eq!(conf["spark.master"], "local[7]");
         assert_eq!(conf["spark.driver.bindAddress"], "127.0.0.1");
         assert_eq!(conf["spark.driver.extraClassPath"], "/p.jar");
-        assert_eq!(conf[classes], "a.B,org.libra.spark.PoolInterceptor");
+        assert_eq!(conf[classes], "a.B,org.libra.spark.LibraInterceptor");
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl Controller {
         let spark_home = &config.spark.launch.spark_home;
         let jar = match &config.spark.launch.jar {
             Some(_) => PathBuf::new(),
-            None => match plugin::build(&self.folder, spark_home).await {
+            None => match crate::plugin_jar(&self.folder, spark_home).await {
                 Ok(jar) => jar,
                 Err(reason) => return Some(end_failed_application(application, &reason)),
             },

@@ -120,7 +120,7 @@ impl Controller {
         self.has_files = names.collect();
         let launch = &self.service.config().spark.launch;
         if launch.jar.is_none()
-            && let Err(reason) = plugin::build(&self.folder, &launch.spark_home).await
+            && let Err(reason) = crate::plugin_jar(&self.folder, &launch.spark_home).await
         {
             tracing::error!(reason, "cannot launch applications");
         }

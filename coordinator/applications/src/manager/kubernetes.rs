@@ -6,7 +6,7 @@ use libra_config::{DeployMode, Launch};
 
 use super::{ClusterManager, Conf, Progress, set};
 
-/// Location of the plug-in's jar in the container images of Libra and Spark.
+/// Location of the plug-in's jar in the container images. Older images have only this name, and newer ones have both.
 const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark-pools.jar";
 
 pub(super) struct Kubernetes;

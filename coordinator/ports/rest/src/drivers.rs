@@ -123,8 +123,7 @@ async fn file_of_batch(
 
 async fn plugin(State(api): State<Api>) -> Response {
     let config = api.service().config();
-    let folder = plugin::folder(&config);
-    let jar = plugin::path(&folder, &config.spark.launch.spark_home);
+    let jar = plugin::offered_jar(&plugin::folder(&config));
     match tokio::fs::read(jar).await {
         Ok(jar) => ([(header::CONTENT_TYPE, "application/java-archive")], jar).into_response(),
         Err(_) => Problem::of_status(StatusCode::NOT_FOUND).into_response(),

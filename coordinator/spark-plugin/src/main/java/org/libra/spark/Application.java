@@ -1,10 +1,8 @@
 package org.libra.spark;
 
-import java.lang.reflect.Field;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.List;
-import java.util.Map;
 import java.util.UUID;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
@@ -12,6 +10,8 @@ import org.apache.spark.sql.connect.service.ExecuteInfo;
 import org.apache.spark.sql.connect.service.ExecuteStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.libra.spark.compat.JdkInternals;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.Coordinators;
 import org.libra.spark.protocol.ApplicationMessages.Report;
 import org.libra.spark.protocol.ApplicationMessages.Response;
@@ -121,9 +121,12 @@ public final class Application {
       System.setProperty("spark.connect.grpc.binding.address", address);
     }
     try {
+      SparkVersion.check();
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {
-        usePython(python);
+        // Spark Connect knows the Python of functions only from this variable, and Spark's own
+        // cluster manager passes it to no driver.
+        JdkInternals.setEnvironmentVariable("PYSPARK_PYTHON", python);
       }
       SparkSession session = SparkSession.builder().getOrCreate();
       SparkContext context = session.sparkContext();
@@ -148,19 +151,6 @@ public final class Application {
       System.exit(1);
       throw error;
     }
-  }
-
-  /**
-   * Spark Connect knows the Python of functions only from this variable, and Spark's own cluster
-   * manager passes it to no driver. So it is added to what this process has read of its
-   * environment.
-   */
-  @SuppressWarnings("unchecked")
-  private static void usePython(String python) throws ReflectiveOperationException {
-    Map<String, String> environment = System.getenv();
-    Field variables = environment.getClass().getDeclaredField("m");
-    variables.setAccessible(true);
-    ((Map<String, String>) variables.get(environment)).put("PYSPARK_PYTHON", python);
   }
 
   private static String reason(Throwable error) {

@@ -17,6 +17,7 @@ import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchAgent;
 import org.libra.spark.launch.BatchFiles;
 import org.libra.spark.launch.BatchListener;
@@ -52,7 +53,10 @@ public final class BatchDriver {
   /** The process without which this one has no purpose. {@code libra dev} sets it. */
   private static final String PARENT = "SPARK_LIBRA_PARENT";
 
-  /** The file name of this plug-in in the program's working directory. */
+  /**
+   * The name of this jar in the program's working directory. Coordinators of all versions put this
+   * name into the program's command, so it stays.
+   */
   private static final String PLUGIN = "libra-spark-pools.jar";
 
   /** The environment variable with options for the JVM of {@code spark-submit}. */
@@ -155,8 +159,8 @@ public final class BatchDriver {
         start(submit);
       }
       end = endOf(program == null ? STOPPED : program.await());
-    } catch (IOException | IllegalArgumentException error) {
-      // The second one means a path, a URL or a variable that this machine cannot have.
+    } catch (IOException | IllegalArgumentException | SparkVersion.MismatchException error) {
+      // An illegal argument is a path, a URL or a variable that this machine cannot have.
       LOG.error("the program did not start", error);
       end = new Outcome(1, List.of("the program did not start: " + error.getMessage()));
     }
@@ -205,6 +209,7 @@ public final class BatchDriver {
     if (submit == null) {
       throw new IOException("the coordinator has sent no command");
     }
+    SparkVersion.check();
     Path work = BatchProgram.newWorkFolder(folder);
     Path plugin = work.resolve(PLUGIN);
     Files.createSymbolicLink(plugin, Path.of(plugin()));

@@ -6,6 +6,7 @@ import org.apache.spark.api.plugin.DriverPlugin;
 import org.apache.spark.api.plugin.ExecutorPlugin;
 import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.launch.ExecutorOutput;
 
@@ -22,6 +23,7 @@ public final class BatchPlugin implements SparkPlugin {
     return new DriverPlugin() {
       @Override
       public Map<String, String> init(SparkContext context, PluginContext plugin) {
+        SparkVersion.check();
         String others = context.conf().get(EXTENSIONS, "");
         context
             .conf()

@@ -23,6 +23,7 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.tables.FileSystemLock;
 import org.libra.spark.tables.Folders;
 import org.libra.spark.tables.JobFolder;
@@ -53,12 +54,6 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
   private static final long serialVersionUID = 1;
   private static final Logger LOG = LoggerFactory.getLogger(JobFolderCommitProtocol.class);
-
-  /** The committers that share {@code _temporary}. */
-  private static final Set<String> SHARING =
-      Set.of(
-          "org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter",
-          "org.apache.parquet.hadoop.ParquetOutputCommitter");
 
   /** The N of {@code _temporary/N}. */
   private static final String FOLDER_NUMBER = "mapreduce.job.application.attempt.id";
@@ -112,7 +107,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   public OutputCommitter setupCommitter(TaskAttemptContext context) {
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
-    if (!SHARING.contains(found.getClass().getName())) {
+    if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
       // Its tasks may write into the table, and it may commit what a dead job has left. So all goes
       // now, as in Spark.
       for (Path folder : replaced) {

@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
@@ -29,6 +30,8 @@ import scala.runtime.BoxedUnit;
  * no session can change.
  */
 final class LibraExtensions {
+  private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
+
   /**
    * Spark does not count what Parquet's vectored reads read. Without the numbers no pool could
    * limit them.
@@ -59,6 +62,7 @@ final class LibraExtensions {
 
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
+    showEarlierName(context.conf());
     Operations.count(context);
     Profiles.collect(context);
     extensions.injectParser(
@@ -85,6 +89,20 @@ final class LibraExtensions {
       SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     shareTables(extensions);
+  }
+
+  /**
+   * Older coordinators look for {@link PoolInterceptor} in the settings of a session. Without that
+   * name they would take this server for one without the plug-in. Spark has already read the
+   * setting.
+   */
+  private static void showEarlierName(SparkConf conf) {
+    if (conf.contains(INTERCEPTORS)) {
+      conf.set(
+          INTERCEPTORS,
+          conf.get(INTERCEPTORS)
+              .replace(LibraInterceptor.class.getName(), PoolInterceptor.class.getName()));
+    }
   }
 
   private static void configure(SparkContext context) {

@@ -68,6 +68,7 @@ final class BatchDriverTest {
     ProcessBuilder builder =
         new ProcessBuilder(
             java,
+            "-XX:TieredStopAtLevel=1",
             "-cp",
             System.getProperty("java.class.path"),
             BatchDriver.class.getName(),

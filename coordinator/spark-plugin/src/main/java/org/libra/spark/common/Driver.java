@@ -62,17 +62,6 @@ public final class Driver {
     return started == null ? System.nanoTime() : Long.parseLong(started);
   }
 
-  /** Whether this thread runs a method of Spark, for which Spark has no hook. */
-  public static boolean isInside(Class<?> type, String method) {
-    return StackWalker.getInstance()
-        .walk(
-            frames ->
-                frames.anyMatch(
-                    frame ->
-                        frame.getClassName().equals(type.getName())
-                            && frame.getMethodName().equals(method)));
-  }
-
   /** A local property of this thread; null if it has none of that name. */
   public static String property(String key) {
     Option<SparkContext> active = SparkContext$.MODULE$.getActive();

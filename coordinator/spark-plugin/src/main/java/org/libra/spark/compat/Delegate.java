@@ -40,6 +40,11 @@ public final class Delegate {
                 handler.handle(method, arguments, () -> call(other, method, arguments)));
   }
 
+  /** Returns whether this object is a dynamic proxy, as those of {@link #of} are. */
+  public static boolean isProxy(Object object) {
+    return Proxy.isProxyClass(object.getClass());
+  }
+
   private static Object call(Object other, Method method, Object[] arguments) throws Throwable {
     try {
       return method.invoke(other, arguments);

@@ -15,9 +15,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Methods and classes are found by their names, because Spark 4.1 has no path.
  */
 public final class SessionPath {
-  private static final String ENTRY = CatalogManager.class.getName() + "$LiteralPathEntry";
-  private static final String CURRENT_SCHEMA =
-      CatalogManager.class.getName() + "$CurrentSchemaEntry$";
+  static final String ENTRY = CatalogManager.class.getName() + "$LiteralPathEntry";
+  static final String CURRENT_SCHEMA = CatalogManager.class.getName() + "$CurrentSchemaEntry$";
 
   private SessionPath() {}
 

@@ -18,7 +18,24 @@ import org.apache.spark.package$;
 public final class SparkVersion {
   private static final Pattern MINOR = Pattern.compile("\\d+\\.\\d+");
 
+  /** This jar does not fit the Spark that runs. The message is one sentence for the operator. */
+  public static final class MismatchException extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    private MismatchException(String sentence) {
+      super(sentence);
+    }
+  }
+
   private SparkVersion() {}
+
+  /** Throws {@link MismatchException} if this jar does not fit the Spark that runs. */
+  public static void check() {
+    Optional<String> mismatch = mismatch();
+    if (mismatch.isPresent()) {
+      throw new MismatchException(mismatch.get());
+    }
+  }
 
   /** Returns the minor version of Spark that this jar was built for, such as {@code 4.3}. */
   public static String builtFor() {
@@ -50,8 +67,11 @@ public final class SparkVersion {
       return Optional.empty();
     }
     return Optional.of(
-        "Libra's plug-in was built for Spark %s, but this is Spark %s: use the plug-in's jar for Spark %s, or build one with coordinator/spark-plugin/build.sh."
-            .formatted(builtFor, running, minor(running)));
+        String.format(
+            "Libra's plug-in was built for Spark %s, but this is Spark %s: use libra-spark-%3$s.jar"
+                + " if your release of Libra has it, or build the jar for this Spark with"
+                + " coordinator/spark-plugin/build.sh.",
+            builtFor, running, minor(running)));
   }
 
   private static String minor(String version) {

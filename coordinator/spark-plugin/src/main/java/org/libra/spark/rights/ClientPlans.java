@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Set;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
+import org.libra.spark.compat.ConnectMessages;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
@@ -30,26 +31,6 @@ public final class ClientPlans {
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
-
-  /**
-   * Messages with code of the client. Spark runs a part of such code before there is a plan to
-   * check.
-   */
-  private static final Set<String> CODE =
-      Set.of(
-          "spark.connect.JavaUDF",
-          "spark.connect.PythonDataSource",
-          "spark.connect.PythonUDF",
-          "spark.connect.PythonUDTF",
-          "spark.connect.ScalarScalaUDF",
-          "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
-
-  /** They read or replace the folder in their field {@code path}. */
-  private static final Set<String> MODEL_FILES =
-      Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
-
-  /** A pipeline changes tables without plans. */
-  private static final String PIPELINE = "spark.connect.PipelineCommand";
 
   private ClientPlans() {}
 
@@ -93,15 +74,15 @@ public final class ClientPlans {
     while (!open.isEmpty()) {
       Message message = open.pop();
       String type = message.getDescriptorForType().getFullName();
-      if (CODE.contains(type)) {
+      if (ConnectMessages.USER_CODE.contains(type)) {
         needs.add(code);
-      } else if (MODEL_FILES.contains(type)) {
+      } else if (ConnectMessages.MODEL_FILES.contains(type)) {
         needs.add(
             new RequiredRight(
                 caller,
                 Right.PATH,
                 Securable.path((String) message.getField(field(message, "path")))));
-      } else if (type.equals(PIPELINE)) {
+      } else if (type.equals(ConnectMessages.PIPELINE)) {
         needs.add(new RequiredRight(caller, Right.OWN, Securable.command("pipelines")));
       }
       try {

@@ -47,6 +47,7 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.sources.DataSourceRegister;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -63,42 +64,6 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /** Finds the rights that a plan needs, and the tables that it reads and writes. */
 public final class RequiredRights {
-  /**
-   * Nodes and expressions that run code of a user, by the names of their classes: some are not on
-   * every class path.
-   */
-  private static final Set<String> CODE =
-      Set.of(
-          "AppendColumns",
-          "AppendColumnsWithObject",
-          "CallMethodViaReflection",
-          "CoGroup",
-          "ComplexTypedAggregateExpression",
-          "FlatMapGroupsWithState",
-          "ForeachBatchSink",
-          "ForeachWriterTable",
-          "MapElements",
-          "MapGroups",
-          "MapPartitions",
-          "PythonForeachBatchSink",
-          "PythonTable",
-          "PythonUDAF",
-          "PythonUDF",
-          "PythonUDTF",
-          "ScalaAggregator",
-          "ScalaUDAF",
-          "ScalaUDF",
-          "ScriptTransformation",
-          "SimpleTypedAggregateExpression",
-          "TransformWithState",
-          "TryReflect",
-          "TypedFilter",
-          "UnresolvedPolymorphicPythonUDTF");
-
-  /** Sources and sinks without data of anybody. */
-  private static final Set<String> HARMLESS =
-      Set.of(
-          "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
 
   /**
    * The fields of commands that name what the command is for. All other plans in a command are
@@ -115,13 +80,6 @@ public final class RequiredRights {
           "relation",
           "table",
           "targetTable");
-
-  /** Writes of streams, which are no commands for Spark. */
-  private static final Set<String> WRITES = Set.of("WriteToMicroBatchDataSource", "WriteToStream");
-
-  /** They make a class of a jar a function. */
-  private static final Set<String> FUNCTIONS_OF_JARS =
-      Set.of("CreateFunction", "CreateFunctionCommand");
 
   private static final Set<String> PATHS = Set.of("location", "path");
 
@@ -252,7 +210,7 @@ public final class RequiredRights {
     }
     if (plan instanceof Command
         || plan instanceof InsertIntoStatement
-        || WRITES.contains(plan.getClass().getSimpleName())) {
+        || SparkClasses.STREAM_WRITES.contains(plan.getClass().getSimpleName())) {
       addCommand(plan, plan.getClass().getSimpleName().replace("$", ""), caller);
       return;
     }
@@ -290,7 +248,7 @@ public final class RequiredRights {
   }
 
   private void addCode(Object node, Caller caller) {
-    if (CODE.contains(node.getClass().getSimpleName())) {
+    if (SparkClasses.USER_CODE.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
@@ -312,7 +270,7 @@ public final class RequiredRights {
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
       // Somebody asks the catalog for it.
       target(plan, new Demand(Right.SELECT, false), caller);
-    } else if (plan.getClass().getSimpleName().startsWith("Streaming")) {
+    } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
     }
   }
@@ -363,7 +321,7 @@ public final class RequiredRights {
     boolean isOwn =
         command instanceof ExternalCommandExecutor it
             && it.runner().getClass().getName().startsWith("org.libra.spark.");
-    if (FUNCTIONS_OF_JARS.contains(name) || (right == Right.CODE && !isOwn)) {
+    if (SparkClasses.CREATE_FUNCTION_FROM_JAR.contains(name) || (right == Right.CODE && !isOwn)) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
     if (right == null && !CommandRights.isFree(name)) {
@@ -597,7 +555,7 @@ public final class RequiredRights {
    * known then.
    */
   static boolean mayExist(Exception error) {
-    return !error.getClass().getSimpleName().matches("NoSuch(Table|Namespace|Database)Exception");
+    return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
   }
 
   private void named(Securable object, boolean exists, Demand demand, Caller caller) {
@@ -674,9 +632,9 @@ public final class RequiredRights {
       paths(files.fileIndex().rootPaths(), caller);
     } else if (source instanceof JDBCRelation database) {
       path(database.jdbcOptions().url(), caller);
-    } else if (CODE.contains(source.getClass().getSimpleName())) {
+    } else if (SparkClasses.USER_CODE.contains(source.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
-    } else if (!HARMLESS.contains(source.getClass().getSimpleName())) {
+    } else if (!SparkClasses.SOURCES_WITHOUT_DATA.contains(source.getClass().getSimpleName())) {
       need(Right.PATH, Securable.source(source), caller);
     }
   }

@@ -3,11 +3,8 @@ package org.libra.spark.rights;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
-import java.util.function.BiPredicate;
-import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
@@ -19,6 +16,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -52,7 +50,6 @@ public final class RightsCheck extends Rule<LogicalPlan> {
           + " effects, so it does not run again by itself. To allow that, set "
           + REPEAT_CODE
           + " to true in the session.";
-  private static final String SPARK_SQL = "org.apache.spark.sql.";
 
   private final SparkSession session;
 
@@ -242,11 +239,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * plan comes later.
    */
   private static boolean isInsideView() {
-    return isCalledFrom(
-        type -> type.startsWith(SPARK_SQL),
-        (type, method) ->
-            type.contains("ViewResolution")
-                || method.toLowerCase(Locale.ROOT).contains("resolveview"));
+    return CallStack.isInViewResolution();
   }
 
   /**
@@ -256,32 +249,6 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * their CALL.
    */
   private static boolean isPartOfCommand() {
-    return isCalledFrom(
-        type -> type.endsWith("Procedure") || type.endsWith("Catalog") || isCommand(type),
-        (type, method) ->
-            switch (method) {
-              case "refreshTable" -> type.endsWith("Catalog");
-              case "call" -> type.endsWith("Procedure");
-              case "run" -> isCommand(type);
-              default -> false;
-            });
-  }
-
-  private static boolean isCommand(String type) {
-    return type.startsWith(SPARK_SQL)
-        && CommandRights.of(type.substring(type.lastIndexOf('.') + 1)) != null;
-  }
-
-  /**
-   * @param types the classes that can match. The names of methods are slow to read, so only theirs
-   *     are
-   */
-  private static boolean isCalledFrom(Predicate<String> types, BiPredicate<String, String> method) {
-    return StackWalker.getInstance()
-        .walk(
-            frames ->
-                frames
-                    .filter(frame -> types.test(frame.getClassName()))
-                    .anyMatch(frame -> method.test(frame.getClassName(), frame.getMethodName())));
+    return CallStack.isInCommand(name -> CommandRights.of(name) != null);
   }
 }

@@ -63,8 +63,7 @@ public final class VisibleTables extends Rule<LogicalPlan> {
   /** The same schema, in a catalog that lists fewer tables. */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();
-    if (!(catalog instanceof TableCatalog)
-        || java.lang.reflect.Proxy.isProxyClass(catalog.getClass())) {
+    if (!(catalog instanceof TableCatalog) || Delegate.isProxy(catalog)) {
       return schema;
     }
     CatalogPlugin visible =

@@ -2,7 +2,6 @@ package org.libra.spark.session;
 
 import com.google.common.cache.CacheBuilder;
 import java.io.IOException;
-import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
@@ -30,6 +29,8 @@ import org.apache.spark.sql.execution.command.CreateFunctionCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.protocol.Definitions.RecordedCall;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.rights.ClientPlans;
@@ -208,7 +209,7 @@ final class SessionCalls {
           || plan instanceof AddFilesCommand
           || plan instanceof AddArchivesCommand) {
         noteAddedFiles();
-      } else if (plan.nodeName().matches("CompoundBody|.*ExecuteImmediate.*")) {
+      } else if (SparkClasses.runsOtherStatements(plan.nodeName())) {
         GLOBAL_VIEW.matcher(sql).results().forEach(view -> globalViews.add(view.group(1)));
         if (ADDS_FILES.matcher(sql).find()) {
           noteAddedFiles();
@@ -266,28 +267,14 @@ final class SessionCalls {
           Dataset$.MODULE$.ofRows(session, planner.transformRelation(view.getInput()));
       rows.createOrReplaceTempView(view.getName());
     } else if (command.hasRegisterFunction()) {
-      String kind =
-          switch (command.getRegisterFunction().getFunctionCase()) {
-            case PYTHON_UDF -> "PythonUDF";
-            case JAVA_UDF -> "JavaUDF";
-            default -> "ScalaUDF";
-          };
-      call(planner, "handleRegister" + kind, command.getRegisterFunction());
+      PrivateMembers.registerFunction(planner, command.getRegisterFunction());
     } else if (command.hasRegisterTableFunction()) {
-      Object function =
-          call(planner, "createPythonUserDefinedTableFunction", command.getRegisterTableFunction());
+      UserDefinedPythonTableFunction function =
+          PrivateMembers.tableFunction(planner, command.getRegisterTableFunction());
       String name = command.getRegisterTableFunction().getFunctionName();
-      session.udtf().registerPython(name, (UserDefinedPythonTableFunction) function);
+      session.udtf().registerPython(name, function);
     } else {
       throw new IllegalArgumentException("unknown call: " + command.getCommandTypeCase());
     }
-  }
-
-  /** Calls a private method of the planner. The public ones need an operation of a client. */
-  private static Object call(SparkConnectPlanner planner, String name, Object argument)
-      throws Exception {
-    Method method = SparkConnectPlanner.class.getDeclaredMethod(name, argument.getClass());
-    method.setAccessible(true);
-    return method.invoke(planner, argument);
   }
 }

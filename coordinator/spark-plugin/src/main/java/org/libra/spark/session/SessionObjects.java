@@ -1,6 +1,5 @@
 package org.libra.spark.session;
 
-import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -37,6 +36,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SessionPath;
 import org.libra.spark.protocol.Definitions;
 import org.libra.spark.protocol.Definitions.Fingerprint;
@@ -318,22 +318,8 @@ final class SessionObjects {
     }
   }
 
-  /** Spark has no public list of them. */
-  @SuppressWarnings("unchecked")
   private Map<String, VariableDefinition> variables() {
-    Object manager = catalogs().tempVariableManager();
-    try {
-      Method variables = manager.getClass().getDeclaredMethod("variables");
-      variables.setAccessible(true);
-      synchronized (manager) {
-        Object all = variables.invoke(manager);
-        return new TreeMap<>(
-            CollectionConverters.asJava(
-                (scala.collection.mutable.Map<String, VariableDefinition>) all));
-      }
-    } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark keeps variables elsewhere", error);
-    }
+    return PrivateMembers.variables(catalogs().tempVariableManager());
   }
 
   /** The value is a row in the format that Spark writes to disk, so that no digit is lost. */

@@ -37,6 +37,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.ObjectType;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.Definitions.Fingerprint;
 import scala.Product;
@@ -54,22 +55,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * columns of the view, the tables that it reads with their columns, and the views that it reads.
  */
 final class ViewFingerprint {
-  /**
-   * These nodes name each column that they use. So a new column of a table below them changes
-   * nothing for them.
-   */
-  private static final Set<String> NAME_THEIR_COLUMNS =
-      Set.of(
-          "Aggregate",
-          "Filter",
-          "Generate",
-          "GlobalLimit",
-          "Join",
-          "LocalLimit",
-          "Project",
-          "Sort",
-          "SubqueryAlias",
-          "Window");
 
   /** Fields with numbers that each process counts up. */
   private static final Set<String> COUNTERS = Set.of("id", "cteId", "loopId");
@@ -184,7 +169,7 @@ final class ViewFingerprint {
   private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
     add(plan.nodeName());
     for (LogicalPlan child : CollectionConverters.asJava(plan.children())) {
-      addPlan(child, !NAME_THEIR_COLUMNS.contains(plan.nodeName()));
+      addPlan(child, !SparkClasses.NODES_WITH_NAMED_COLUMNS.contains(plan.nodeName()));
     }
     String table = tableName(plan);
     if (table != null) {
@@ -303,11 +288,7 @@ final class ViewFingerprint {
   }
 
   private static boolean isPartOfPlans(Product node) {
-    String type = node.getClass().getName();
-    return node instanceof Expression
-        || type.startsWith("scala.Tuple")
-        || type.endsWith("HiveFunctionWrapper")
-        || (type.startsWith("org.apache.spark.sql.catalyst.") && !type.contains(".encoders."));
+    return node instanceof Expression || SparkClasses.isPartOfPlans(node.getClass());
   }
 
   private void addSorted(scala.collection.Iterable<?> values) {

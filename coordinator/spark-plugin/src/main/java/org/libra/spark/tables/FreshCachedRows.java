@@ -4,7 +4,6 @@ import com.google.common.collect.MapMaker;
 import com.google.common.hash.Hashing;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.lang.reflect.Field;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -31,6 +30,8 @@ import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.libra.spark.common.Driver;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.RecentEntries;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.PrivateMembers;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -90,9 +91,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     CacheManager cache = session.sharedState().cacheManager();
     // A program can fill a new entry with a plan that has passed this rule before. A client of
     // Spark Connect cannot.
-    if (Driver.request().isEmpty()
-        && !isRebuilding()
-        && Driver.isInside(CacheManager.class, "cacheQueryInternal")) {
+    if (Driver.request().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
     }
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
@@ -129,7 +128,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     List<LogicalPlan> parts =
         PlanRewrite.nodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
     List<Entry> outdated = new ArrayList<>();
-    for (CachedData cached : entries(cache)) {
+    for (CachedData cached : PrivateMembers.cachedData(cache)) {
       if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
         Entry entry = new Entry(cached, fingerprints(cached.plan()));
         COMPUTED_FROM.computeIfAbsent(
@@ -141,18 +140,6 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
       }
     }
     return outdated;
-  }
-
-  /** Spark has no method that lists its cache. */
-  @SuppressWarnings("unchecked")
-  private static List<CachedData> entries(CacheManager cache) {
-    try {
-      Field entries = CacheManager.class.getDeclaredField("cachedData");
-      entries.setAccessible(true);
-      return CollectionConverters.asJava((Seq<CachedData>) entries.get(cache));
-    } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark has another CacheManager", error);
-    }
   }
 
   /**

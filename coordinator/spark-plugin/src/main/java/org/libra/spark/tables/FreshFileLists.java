@@ -7,7 +7,6 @@ import java.util.Set;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
-import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
@@ -18,6 +17,7 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.libra.spark.common.Driver;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
 
@@ -169,7 +169,7 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
    * command of its own.
    */
   private static boolean isRefreshTable() {
-    return Driver.isInside(Catalog.class, "refreshTable");
+    return CallStack.isInRefreshTable();
   }
 
   /**

@@ -5,7 +5,6 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
-import java.util.Set;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -21,15 +20,15 @@ import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
-import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
-import org.libra.spark.common.Driver;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkClasses;
 import scala.Option;
 import scala.Product;
 import scala.collection.immutable.Map$;
@@ -43,44 +42,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Plain INSERTs need no lock: {@code JobFolderCommitProtocol} keeps them apart. Those into
  * partitions only wait for statements that replace the whole table, because Spark then drops
  * partitions from its catalog.
- *
- * <p>Commands are known by the names of their classes, because some classes are not on every class
- * path.
  */
 public final class TableLockRule extends Rule<LogicalPlan> {
-  /** Commands that create a table, unless their mode lets them add rows to one that exists. */
-  private static final Set<String> CREATE =
-      Set.of(
-          "CreateDataSourceTableAsSelectCommand",
-          "CreateDataSourceTableCommand",
-          "CreateHiveTableAsSelectCommand",
-          "CreateTableCommand",
-          "SaveAsV1TableCommand");
-
-  /** Other commands that need a table for themselves. */
-  private static final Set<String> EXCLUSIVE =
-      Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
-
-  /** Commands that change a table, and can run beside INSERTs and each other. */
-  private static final Set<String> SHARED =
-      Set.of(
-          "AlterTableAddColumnsCommand",
-          "AlterTableAddPartitionCommand",
-          "AlterTableChangeColumnCommand",
-          "AlterTableChangeColumnCommentsCommand",
-          "AlterTableDropPartitionCommand",
-          "AlterTableRenamePartitionCommand",
-          "AlterTableSerDePropertiesCommand",
-          "AlterTableSetLocationCommand",
-          "AlterTableSetPropertiesCommand",
-          "AlterTableUnsetPropertiesCommand",
-          "LoadDataCommand",
-          "RepairTableCommand");
-
-  // Hive's writers commit into a staging folder. Afterwards they move the files into place by
-  // themselves.
-  private static final String HIVE_INSERT = "InsertIntoHiveTable";
-  private static final String HIVE_INSERT_DIRECTORY = "InsertIntoHiveDirCommand";
 
   private final SparkSession session;
 
@@ -103,7 +66,7 @@ public final class TableLockRule extends Rule<LogicalPlan> {
 
   /** EXPLAIN plans a statement without running it, and has to show it as it is. */
   static boolean isExplained() {
-    return Driver.isInside(ExplainCommand.class, "run");
+    return CallStack.isInExplain();
   }
 
   @Override
@@ -128,21 +91,22 @@ public final class TableLockRule extends Rule<LogicalPlan> {
             insert.mode() == SaveMode.Overwrite && !insert.dynamicPartitionOverwrite();
         addInsert(insert, insert.catalogTable().get(), replaces, locked);
       }
-    } else if (name.equals(HIVE_INSERT)) {
+    } else if (name.equals(SparkClasses.HIVE_INSERT)) {
       CatalogTable table = fields(command, CatalogTable.class).get(0);
       addInsert((V1WriteCommand) command, table, isSet(command, "overwrite"), locked);
       locked.changes(table.identifier());
-    } else if (name.equals(HIVE_INSERT_DIRECTORY)) {
+    } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY)) {
       Path folder =
           new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
       locked.needs(folder.toString(), true);
       locked.changes(folder);
     } else if (command instanceof RefreshResource refresh) {
       locked.changes(new Path(refresh.path()));
-    } else if (CREATE.contains(name)) {
+    } else if (SparkClasses.CREATE_TABLE.contains(name)) {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
-    } else if (EXCLUSIVE.contains(name) || SHARED.contains(name)) {
-      addTables(command, EXCLUSIVE.contains(name), locked);
+    } else if (SparkClasses.EXCLUSIVE_TABLE_CHANGES.contains(name)
+        || SparkClasses.SHARED_TABLE_CHANGES.contains(name)) {
+      addTables(command, SparkClasses.EXCLUSIVE_TABLE_CHANGES.contains(name), locked);
     }
   }
 

@@ -165,17 +165,20 @@ class ProtocolTest {
         Map.of(
             "{'text': 'SELECT 1', 'schema': '{}', 'sparkVersion': '4.3.0', 'properties': {'a':"
                 + " 'b'}}",
-                Definitions.View.class,
+            Definitions.View.class,
             "{'text': '', 'schema': '', 'sparkVersion': '', 'collation': 'c', 'comment': 'd',"
                 + " 'properties': {}}",
-                Definitions.View.class,
+            Definitions.View.class,
             "{'type': 'int', 'default': '1', 'value': 'AQI=', 'name': ['session', 'v']}",
-                Definitions.Variable.class,
-            "{'bytes': 2, 'file': 'file:/a', 'key': 'AQI='}", Definitions.Upload.class,
-            "{'command': 'AQI='}", Definitions.RecordedCall.class,
-            "{'sql': 'a', 'fingerprint': {'class': 'b'}}", Definitions.RecordedCall.class,
+            Definitions.Variable.class,
+            "{'bytes': 2, 'file': 'file:/a', 'key': 'AQI='}",
+            Definitions.Upload.class,
+            "{'command': 'AQI='}",
+            Definitions.RecordedCall.class,
+            "{'sql': 'a', 'fingerprint': {'class': 'b'}}",
+            Definitions.RecordedCall.class,
             "{'spark': '4.3.0', 'plan': 'a', 'outline': 'b', 'views': ['v'], 'seeds': [7]}",
-                Definitions.Fingerprint.class);
+            Definitions.Fingerprint.class);
     for (Map.Entry<String, Class<?>> value : stored.entrySet()) {
       String text = value.getKey().replace('\'', '"');
       assertEquals(TREES.readTree(text), readAndWrite(text, value.getValue()));

@@ -19,6 +19,7 @@ final class OtherServer implements AutoCloseable {
     process =
         new ProcessBuilder(
                 ProcessHandle.current().info().command().orElse("java"),
+                "-XX:TieredStopAtLevel=1",
                 "-cp",
                 System.getProperty("java.class.path"),
                 OtherServer.class.getName(),

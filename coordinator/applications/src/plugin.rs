@@ -1,0 +1,47 @@
+//! Chooses the jar of Libra's plug-in for the drivers that this node launches.
+
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::{fs, io, thread};
+
+use libra_service::plugin::offered_jar;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+/// The jar in the container images, by its present and its earlier name.
+const IMAGE_JARS: [&str; 2] = [
+    "/opt/libra/libra-spark.jar",
+    "/opt/libra/libra-spark-pools.jar",
+];
+
+/// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `folder`
+/// only if neither the release nor the image has one.
+///
+/// # Errors
+/// A message for users. The most frequent reason is a missing JDK.
+pub async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathBuf, String> {
+    let (folder, spark_home) = (folder.to_owned(), spark_home.to_owned());
+    let (sender, receiver) = oneshot::channel();
+    // Not `spawn_blocking`, because a node that stops must not wait for the compiler.
+    thread::spawn(move || sender.send(provide(&folder, &spark_home)));
+    let jar = receiver.await.map_err(io::Error::other).and_then(|jar| jar);
+    jar.map_err(|error| {
+        format!(
+            "cannot build libra-spark.jar, which needs a JDK and the Spark of spark.launch.spark-home: {error}; or name \
+             the release's jar for your Spark in spark.launch.jar"
+        )
+    })
+}
+
+fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
+    let in_image = IMAGE_JARS.iter().map(PathBuf::from).find(|it| it.is_file());
+    let jar = match libra_spark_plugin::shipped(spark_home).or(in_image) {
+        Some(jar) => jar,
+        None => libra_spark_plugin::build(spark_home, folder)?,
+    };
+    // The link changes in one step, because a worker may fetch the jar meanwhile.
+    let link = folder.join(format!("link-{}", Uuid::new_v4()));
+    symlink(std::path::absolute(&jar)?, &link)?;
+    fs::rename(link, offered_jar(folder))?;
+    Ok(jar)
+}

@@ -1,0 +1,32 @@
+//! Lists the files that `build.sh` needs, so that the crate can contain them.
+
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+fn main() -> io::Result<()> {
+    let mut files = Vec::new();
+    for path in ["build.sh", "src/main"] {
+        println!("cargo::rerun-if-changed={path}");
+        list(Path::new(path), &mut files)?;
+    }
+    files.sort();
+    let entries = files.iter().map(|file| {
+        let file = file.display();
+        format!(r#"("{file}", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", "{file}")))"#)
+    });
+    let entries = entries.collect::<Vec<_>>().join(",\n");
+    let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
+    fs::write(out.join("sources.rs"), format!("[{entries}]"))
+}
+
+fn list(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| list(&entry?.path(), files));
+    }
+    // Editors and file managers leave other files there.
+    let kind = path.extension().and_then(|kind| kind.to_str());
+    if matches!(kind, Some("java" | "properties" | "sh")) {
+        files.push(path.to_owned());
+    }
+    Ok(())
+}

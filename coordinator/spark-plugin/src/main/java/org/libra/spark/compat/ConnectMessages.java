@@ -1,0 +1,31 @@
+package org.libra.spark.compat;
+
+import java.util.Set;
+
+/**
+ * Messages of Spark Connect that the plug-in knows by their full names. A test finds each one in
+ * Spark.
+ */
+public final class ConnectMessages {
+  /**
+   * Messages with code of the client. Spark runs a part of such code before there is a plan to
+   * check.
+   */
+  public static final Set<String> USER_CODE =
+      Set.of(
+          "spark.connect.JavaUDF",
+          "spark.connect.PythonDataSource",
+          "spark.connect.PythonUDF",
+          "spark.connect.PythonUDTF",
+          "spark.connect.ScalarScalaUDF",
+          "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
+
+  /** Messages that read or replace the folder in their field {@code path}. */
+  public static final Set<String> MODEL_FILES =
+      Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
+
+  /** A pipeline changes tables without plans. */
+  public static final String PIPELINE = "spark.connect.PipelineCommand";
+
+  private ConnectMessages() {}
+}

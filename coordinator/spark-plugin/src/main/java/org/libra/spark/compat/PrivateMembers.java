@@ -1,0 +1,93 @@
+package org.libra.spark.compat;
+
+import java.lang.reflect.Field;
+import java.lang.reflect.Method;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
+import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
+import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
+import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
+import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.CachedData;
+import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Uses private fields and methods of Spark, where it has no public ones. A test finds each one in
+ * Spark.
+ */
+public final class PrivateMembers {
+  private PrivateMembers() {}
+
+  /** Returns the entries of Spark's cache. */
+  @SuppressWarnings("unchecked")
+  public static List<CachedData> cachedData(CacheManager cache) {
+    try {
+      Field entries = CacheManager.class.getDeclaredField("cachedData");
+      entries.setAccessible(true);
+      return CollectionConverters.asJava((Seq<CachedData>) entries.get(cache));
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark has another CacheManager", error);
+    }
+  }
+
+  /** Returns a copy of the variables in a session's {@code TempVariableManager}, sorted by name. */
+  @SuppressWarnings("unchecked")
+  public static Map<String, VariableDefinition> variables(Object manager) {
+    try {
+      Method variables = manager.getClass().getDeclaredMethod("variables");
+      variables.setAccessible(true);
+      synchronized (manager) {
+        Object all = variables.invoke(manager);
+        return new TreeMap<>(
+            CollectionConverters.asJava(
+                (scala.collection.mutable.Map<String, VariableDefinition>) all));
+      }
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark keeps variables elsewhere", error);
+    }
+  }
+
+  /**
+   * Registers a client's function in the planner's session. The public way needs an operation of a
+   * client.
+   */
+  public static void registerFunction(
+      SparkConnectPlanner planner, CommonInlineUserDefinedFunction function)
+      throws ReflectiveOperationException {
+    registration(function.getFunctionCase()).invoke(planner, function);
+  }
+
+  /** Turns a client's table function into one that a session can register. */
+  public static UserDefinedPythonTableFunction tableFunction(
+      SparkConnectPlanner planner, CommonInlineUserDefinedTableFunction function)
+      throws ReflectiveOperationException {
+    return (UserDefinedPythonTableFunction) tableFunctionFactory().invoke(planner, function);
+  }
+
+  static Method registration(CommonInlineUserDefinedFunction.FunctionCase language)
+      throws NoSuchMethodException {
+    String name =
+        switch (language) {
+          case PYTHON_UDF -> "handleRegisterPythonUDF";
+          case JAVA_UDF -> "handleRegisterJavaUDF";
+          default -> "handleRegisterScalaUDF";
+        };
+    return plannerMethod(name, CommonInlineUserDefinedFunction.class);
+  }
+
+  static Method tableFunctionFactory() throws NoSuchMethodException {
+    return plannerMethod(
+        "createPythonUserDefinedTableFunction", CommonInlineUserDefinedTableFunction.class);
+  }
+
+  private static Method plannerMethod(String name, Class<?> parameter)
+      throws NoSuchMethodException {
+    Method method = SparkConnectPlanner.class.getDeclaredMethod(name, parameter);
+    method.setAccessible(true);
+    return method;
+  }
+}
