@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort};
-use libra_proto::registry::{Holder, PutHolders, ResultManifest, command};
+use libra_proto::registry::{Holder, PutHolders, command};
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::registry::UnderReplicated;
 use libra_service::RaftRegistry;
@@ -263,7 +263,7 @@ mod tests {
     fn found(targets: &[u64]) -> UnderReplicated {
         UnderReplicated {
             job: JobId(1),
-            manifest: ResultManifest::default(),
+            manifest: libra_proto::registry::ResultManifest::default(),
             reachable_holders: vec![NodeId(9)],
             targets: targets.iter().copied().map(NodeId).collect(),
         }

@@ -30,7 +30,7 @@ async fn served() -> Served {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
-    let router = libra_rest::router(node.service.clone(), options.clone());
+    let router = libra_rest::router(node.service.for_ports(), options.clone());
     let connections = Connections::from(listener);
     let server = tokio::spawn(serve_http(
         connections,
