@@ -73,8 +73,6 @@ const MASTER: &str = "spark.master";
 const REAPER_ENABLED: &str = "spark.task.reaper.enabled";
 /// Setting: how long a cancelled task may go on before its executor ends. A negative time means forever.
 const REAPER_TIMEOUT: &str = "spark.task.reaper.killTimeout";
-/// Setting: the pool of a job in Spark's own scheduler.
-const POOL: &str = "spark.scheduler.pool";
 
 impl DefaultConf {
     /// Creates the defaults from the configured `spark.config`.
@@ -147,16 +145,6 @@ impl DefaultConf {
             Ok(settings) => {
                 let plugin = plugin_of(&settings);
                 self.plugins.note(endpoint, plugin.clone());
-                // With the current interceptor, Spark refuses to unset the pool. If Spark allows it, the
-                // interceptor is an older release.
-                if plugin.is_loaded && session.config_unset(POOL).await.is_ok() {
-                    tracing::warn!(
-                        endpoint,
-                        "a SET of spark.scheduler.pool moves all statements of its session to \
-                         another pool of Spark's scheduler: the server's pool plug-in is out of \
-                         date; build coordinator/spark-plugin again and restart Spark"
-                    );
-                }
                 if let Some(why) = no_task_pools(&settings) {
                     tracing::info!(
                         endpoint,

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::spark::config_request::{
-    GetAll, GetOption, Operation, Set, Unset, operation::OpType,
-};
+use libra_proto::spark::config_request::{GetAll, GetOption, Operation, Set, operation::OpType};
 use libra_proto::spark::{ConfigRequest, ConfigResponse, KeyValue};
 
 use super::client::Rpc;
@@ -60,12 +58,6 @@ impl SparkSession {
                 .map_err(|error| error.for_conf(key))?;
         }
         Ok(())
-    }
-
-    /// Resets a key to the server's value.
-    pub async fn config_unset(&self, key: &str) -> Result<(), SparkError> {
-        let keys = vec![key.to_owned()];
-        self.config(OpType::Unset(Unset { keys })).await.map(drop)
     }
 
     async fn config(&self, operation: OpType) -> Result<ConfigResponse, SparkError> {

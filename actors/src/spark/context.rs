@@ -17,7 +17,8 @@ use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
-use super::session_state::{OPEN_KEY, UNKNOWN_KEY};
+use super::plugin_calls::{Hello, PROTOCOL};
+use super::session_state::{OPEN_KEY, Open};
 
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
 /// only one session in Spark.
@@ -26,8 +27,8 @@ pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
-const UNFIT_PLUGIN_CURE: &str = "build the plug-in with the jars of this Spark (coordinator/spark-plugin/build.sh), and \
-                                 restart Spark";
+const UNFIT_PLUGIN_CURE: &str =
+    "install the jar of the plug-in that fits this Spark, and restart Spark";
 
 /// Why Libra cannot open sessions on a Spark server that answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,8 +39,8 @@ pub struct Unusable {
 }
 
 impl Client {
-    /// Whether the SparkContext of this endpoint is alive. A server that refuses the request, or does not
-    /// support it, counts as alive.
+    /// An id that changes when the server is restarted; `None` if its SparkContext has stopped. A server that refuses the
+    /// request, or does not support it, counts as alive, and its id is empty.
     ///
     /// The request asks Spark to analyze the plan of `spark.range(1)`. For this, Spark needs the default number of
     /// partitions, which only a living SparkContext returns. The request starts no Spark task.
@@ -49,9 +50,11 @@ impl Client {
     ///
     /// # Cancel safety
     /// May be dropped and called again.
-    pub async fn has_context(&self, limit: Duration) -> Result<bool, SparkError> {
-        let answer = self.analyze_range(limit).await?;
-        Ok(!answer.is_err_and(|status| has_stopped(&status)))
+    pub async fn context_id(&self, limit: Duration) -> Result<Option<String>, SparkError> {
+        Ok(match self.analyze_range(limit).await? {
+            Ok(answer) => Some(answer.server_side_session_id),
+            Err(status) => (!has_stopped(&status)).then(String::new),
+        })
     }
 
     /// Tries the calls that open a session. Returns why they fail on this server; `None` if they work. `limit` is the
@@ -72,10 +75,9 @@ impl Client {
             }
             version.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
         }
-        let session = json!({"user": self.endpoint().user_id(), "session": PROBE_SESSION});
-        let opened = self.set_in_plugin(OPEN_KEY, session.to_string(), limit);
-        let Err(error) = opened.await else {
-            return Ok(None);
+        let error = match self.try_plugin(limit).await {
+            Ok(unusable) => return Ok(unusable),
+            Err(error) => error,
         };
         let has_thrown = matches!(
             error.kind,
@@ -83,9 +85,7 @@ impl Client {
         );
         let problem = match error.unfit_plugin() {
             Some(problem) => problem,
-            // The plug-in is of an older release, and keeps no state of sessions.
-            None if error.error.message.contains(UNKNOWN_KEY) => return Ok(None),
-            // Older releases of the plug-in do not say what is wrong.
+            // The plug-in of 48bcabc does not say what is wrong.
             None if has_thrown => {
                 "Libra's plug-in fails there, probably because it was built for another release of Spark; Spark's log \
                  has the error"
@@ -97,6 +97,21 @@ impl Client {
             problem: problem.to_owned(),
             cure: UNFIT_PLUGIN_CURE,
         }))
+    }
+
+    /// Compares the protocol versions. Then opens a session, because a plug-in for another Spark may fail only there.
+    async fn try_plugin(&self, limit: Duration) -> Result<Option<Unusable>, SparkError> {
+        if let Some(hello) = self.hello().await? {
+            let endpoint = self.endpoint().name();
+            tracing::debug!(endpoint, ?hello, "Libra's plug-in answers");
+            if let Some(unusable) = other_protocol(&hello) {
+                return Ok(Some(unusable));
+            }
+        }
+        let open = json!(Open::empty(self.endpoint().user_id(), PROBE_SESSION));
+        self.set_in_plugin(OPEN_KEY, open.to_string(), limit)
+            .await?;
+        Ok(None)
     }
 
     /// Asks Spark to analyze the plan of `spark.range(1)`. The inner error is the server's answer.
@@ -135,6 +150,16 @@ impl Client {
         }
         Ok(Err(status))
     }
+}
+
+fn other_protocol(hello: &Hello) -> Option<Unusable> {
+    (hello.protocol != PROTOCOL).then(|| Unusable {
+        problem: format!(
+            "the plug-in in its Spark {} speaks protocol {}, and this Libra speaks protocol {PROTOCOL}",
+            hello.spark_version, hello.protocol
+        ),
+        cure: "install the plug-in of this release of Libra, and restart Spark",
+    })
 }
 
 /// What the answer to a request for Spark's version says against the server; `None` if nothing.
@@ -180,6 +205,16 @@ fn has_stopped(status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_plug_in_that_does_not_fit_makes_its_server_unusable() {
+        let refusal = Status::failed_precondition("LIBRA_PLUGIN_MISMATCH: It is for Spark 4.1.");
+        let unusable = unusable_server(&Err(refusal)).unwrap();
+        assert_eq!(unusable.problem, "It is for Spark 4.1");
+        let hello = json!({"protocol": 2, "sparkVersion": "4.3.0", "features": [], "new": 1});
+        let unusable = other_protocol(&serde_json::from_value(hello).unwrap()).unwrap();
+        assert!(unusable.problem.contains("4.3.0 speaks protocol 2"));
+    }
 
     #[test]
     fn a_stopped_context_is_told_from_other_refusals() {

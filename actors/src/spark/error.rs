@@ -11,8 +11,9 @@ use tonic::{Code, Status};
 
 use super::details::{self, bounded};
 
-/// The beginning of the plug-in's answer if it was built for another release of Spark. Its class `Errors` has the same
-/// text.
+/// Stands before the reason if the plug-in refuses all calls: it was built for another Spark, or speaks another protocol.
+const PLUGIN_MISMATCH: &str = "LIBRA_PLUGIN_MISMATCH: ";
+/// The beginning of the plug-in's answer if Spark lacks a class or method that one call needs.
 const UNFIT_PLUGIN: &str = "Libra's plug-in was built for another release";
 
 #[derive(Debug, Clone, PartialEq, Error)]
@@ -117,10 +118,12 @@ impl SparkError {
         )
     }
 
-    /// What Libra's plug-in says if it was built for another release of Spark. `None` for all other errors.
+    /// What Libra's plug-in says if it does not fit this Spark or this Libra. `None` for all other errors.
     pub fn unfit_plugin(&self) -> Option<&str> {
         let message = &self.error.message;
-        message.get(message.find(UNFIT_PLUGIN)?..)
+        let reason = message.split_once(PLUGIN_MISMATCH);
+        let reason = reason.map(|(_, reason)| reason.trim_end_matches('.'));
+        reason.or_else(|| message.get(message.find(UNFIT_PLUGIN)?..))
     }
 
     /// Whether Spark reports that the statement itself has failed.

@@ -31,7 +31,6 @@ mod session;
 mod session_state;
 mod stream;
 mod streaming;
-mod tasks;
 mod time_text;
 mod ui;
 mod warm_up;

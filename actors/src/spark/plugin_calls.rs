@@ -1,5 +1,6 @@
 //! Calls to Libra's plug-in in Spark (`coordinator/spark-plugin`). Each call uses Spark Connect's method `Config` and a
 //! header that no client can send. Without the plug-in, Spark treats the call's key as an unknown setting.
+//! `proto/plugin` describes the protocol, and has an example of each message.
 //!
 //! Each statement names the revision of the state that it relies on. If the plug-in has an older state, or none, the
 //! plug-in refuses the statement before anything runs. Then Libra pushes the current state and resends the statement.
@@ -14,6 +15,7 @@ use libra_proto::registry::StatementAccess;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetOption, Operation, Set};
 use libra_proto::spark::{ConfigRequest, KeyValue};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
@@ -23,10 +25,12 @@ use tonic::{Request, Status};
 
 use super::client::{Client, Rpc, user_context};
 use super::context::PROBE_SESSION;
-use super::error::SparkError;
+use super::error::{SparkError, SparkErrorKind};
 use super::pushed_state::{GrantMessage, PushedState};
 
-/// The request header that makes the plug-in answer a call itself.
+/// The version of the protocol. It changes only if one side can no longer understand the other.
+pub(super) const PROTOCOL: u32 = 1;
+/// The request header that makes the plug-in answer a call itself. Its value is [`PROTOCOL`].
 const CALL_HEADER: &str = "libra-call";
 /// The request header with the revision that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
@@ -42,6 +46,12 @@ const GRANT_ANSWER_KEY: &str = "libra.grant-answer";
 /// A table, schema or catalog follows, as JSON.
 const OBJECT_KEY: &str = "libra.object/";
 const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
+/// The answer is the number of running tasks of each operation that has some.
+const TASKS_KEY: &str = "libra.tasks";
+
+/// The features of a plug-in that knows [`OBJECT_KEY`] and [`MISSING_RIGHTS_KEY`].
+const OBJECT_FEATURE: &str = "catalog-object";
+const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -51,8 +61,18 @@ const MAX_ATTEMPTS: usize = 4;
 /// then. The caller gets an error and decides what to do.
 const REPEAT_WITHIN: Duration = Duration::from_secs(10);
 
+/// The plug-in's answer to the first call.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Hello {
+    pub(super) protocol: u32,
+    pub(super) spark_version: String,
+    /// The optional calls that the plug-in answers.
+    pub(super) features: Vec<String>,
+}
+
 /// The answer of the plug-in about Spark's operations.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operations {
     /// Pass this number to [`Client::operations`] to get only later changes.
     pub next: u64,
@@ -61,7 +81,7 @@ pub struct Operations {
 }
 
 /// What an operation does in Spark now, and what it has consumed so far.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SparkOperation {
     /// Number of tasks in Spark's scheduler, including cancelled ones that still run.
@@ -85,7 +105,7 @@ pub struct SparkOperation {
 }
 
 /// A GRANT or REVOKE statement that runs in Spark, and waits until Libra has committed it.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantRequest {
     pub id: String,
     pub user: String,
@@ -94,12 +114,12 @@ pub struct GrantRequest {
     /// The names that the statement marks as users, with the word `USER`.
     #[serde(default)]
     pub users: Vec<String>,
-    /// The object of the grants. Older releases of the plug-in do not send it.
+    /// The object of the grants. The plug-in of 48bcabc does not send it.
     pub object: Option<CatalogObject>,
 }
 
 /// The end of a [`GrantRequest`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GrantAnswer {
     /// Why the statement fails. Empty if Libra has committed it.
@@ -110,8 +130,15 @@ pub struct GrantAnswer {
     pub warnings: Vec<String>,
 }
 
+#[derive(Serialize)]
+struct AnswerToRequest<'a> {
+    id: &'a str,
+    #[serde(flatten)]
+    answer: &'a GrantAnswer,
+}
+
 /// What Spark's catalog knows about a table, view, schema or catalog.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogObject {
     /// False only if the catalog has said that there is no such object.
     pub exists: bool,
@@ -120,7 +147,7 @@ pub struct CatalogObject {
 }
 
 /// A table that an operation waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableWait {
     pub table: String,
     /// Ids of the operations that must end first.
@@ -128,6 +155,43 @@ pub struct TableWait {
 }
 
 impl Client {
+    /// Tells the plug-in Libra's protocol version, and asks for its own. `None` without a plug-in, and with that of
+    /// 48bcabc. The call has no key, because that plug-in logs an error for each key that it does not know.
+    pub(super) async fn hello(&self) -> Result<Option<Hello>, SparkError> {
+        let no_key = OpType::GetOption(GetOption::default());
+        let answer = self.call_plugin(no_key, CALL_LIMIT).await?;
+        answer.map(|answer| self.read(&answer)).transpose()
+    }
+
+    /// Makes an optional call. `None` if the plug-in lacks the feature, or does not answer in time.
+    async fn ask_if_supported<T: DeserializeOwned>(&self, feature: &str, key: String) -> Option<T> {
+        let hello = self.hello().await.ok()??;
+        hello.features.iter().find(|it| *it == feature)?;
+        self.read(&self.ask_plugin(key).await.ok()??).ok()
+    }
+
+    /// Parses an answer of the plug-in.
+    pub(super) fn read<T: DeserializeOwned>(&self, answer: &str) -> Result<T, SparkError> {
+        serde_json::from_str(answer).map_err(|error| {
+            let what = self.at_endpoint("an answer of the plug-in");
+            SparkError::unreadable(&format!("{what}: {error}"))
+        })
+    }
+
+    /// Whether Spark may still run tasks of an operation. Generated code can ignore an interrupt, so tasks can run for
+    /// minutes after their operation has ended. Also true if Spark does not answer. False if Spark has no plug-in.
+    pub(super) async fn may_have_tasks(&self, operation_id: &str) -> bool {
+        match self.ask_plugin(TASKS_KEY.to_owned()).await {
+            Ok(answer) => answer
+                .and_then(|answer| self.read::<BTreeMap<String, u64>>(&answer).ok())
+                .is_some_and(|tasks| tasks.contains_key(operation_id)),
+            Err(error) => matches!(
+                error.kind,
+                SparkErrorKind::Refused | SparkErrorKind::Unreachable
+            ),
+        }
+    }
+
     /// The operations on this Spark server that have changed since an earlier answer. `since` is that answer's
     /// [`Operations::next`], or 0 for all operations that the plug-in knows. `None` if no plug-in answers this call.
     ///
@@ -138,18 +202,11 @@ impl Client {
             0 => OPERATIONS_KEY.to_owned(),
             since => format!("{OPERATIONS_KEY}/{since}"),
         };
-        let Some(answer) = self.ask_plugin(key).await? else {
-            return Ok(None);
-        };
-        let read = serde_json::from_str(&answer).map_err(|error| {
-            let what = self.at_endpoint("the list of operations");
-            SparkError::unreadable(&format!("{what}: {error}"))
-        });
-        read.map(Some)
+        let answer = self.ask_plugin(key).await?;
+        answer.map(|answer| self.read(&answer)).transpose()
     }
 
-    /// An operation's plans and the stages that compute them, as JSON. The plug-in's class `Profiles` defines the
-    /// format. `None` if Spark has no plug-in that answers this call.
+    /// An operation's plans and the stages that compute them, as JSON. `None` if Spark has no plug-in that answers this call.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -166,26 +223,19 @@ impl Client {
         let answer = self.ask_plugin(GRANT_REQUESTS_KEY.to_owned()).await?;
         let no_plugin = || SparkError::unreadable(&self.at_endpoint("the plug-in is missing"));
         let answer = answer.ok_or_else(no_plugin)?;
-        if answer.is_empty() {
-            return Ok(None);
-        }
-        let read = serde_json::from_str(&answer).map_err(|error| {
-            let what = self.at_endpoint("a request of the plug-in");
-            SparkError::unreadable(&format!("{what}: {error}"))
-        });
-        read.map(Some)
+        (!answer.is_empty()).then(|| self.read(&answer)).transpose()
     }
 
     /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
     pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
-        let answer = self.ask_plugin(format!("{OBJECT_KEY}{}", json!(grant)));
-        serde_json::from_str(&answer.await.ok()??).ok()
+        let key = format!("{OBJECT_KEY}{}", json!(grant));
+        self.ask_if_supported(OBJECT_FEATURE, key).await
     }
 
     /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
     pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
-        let answer = self.ask_plugin(MISSING_RIGHTS_KEY.to_owned());
-        serde_json::from_str(&answer.await.ok()??).ok()
+        let key = MISSING_RIGHTS_KEY.to_owned();
+        self.ask_if_supported(MISSING_RIGHTS_FEATURE, key).await
     }
 
     /// Ends a GRANT or REVOKE statement.
@@ -193,8 +243,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn answer_grant(&self, id: &str, answer: &GrantAnswer) -> Result<(), SparkError> {
-        let mut answer = json!(answer);
-        answer["id"] = id.into();
+        let answer = json!(AnswerToRequest { id, answer });
         self.set_in_plugin(GRANT_ANSWER_KEY, answer.to_string(), CALL_LIMIT)
             .await
             .map(drop)
@@ -336,7 +385,7 @@ impl Client {
         };
         let call = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
             let headers = request.metadata_mut();
-            headers.insert(CALL_HEADER, MetadataValue::from_static("1"));
+            headers.insert(CALL_HEADER, MetadataValue::from(PROTOCOL));
             rpc.config(request).await
         };
         let answer = self.unary("Config", limit, message, call).await;
@@ -359,82 +408,81 @@ fn is_behind(status: &Status) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use libra_proto::admin::SchedulingMode;
-    use libra_proto::registry::Grant;
+    use serde_json::{Value, from_slice, from_value};
+    use tonic::metadata::MetadataMap;
 
-    use super::super::pushed_state::{PushedPool, PushedRights, PushedUser, Revision};
+    use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedRights, Revision};
+    use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, USER_HEADER};
+    use super::super::session_state as session;
     use super::*;
 
-    /// The plug-in is written in Java, and relies on these names.
+    /// The plug-in's tests read the same files.
+    fn example(name: &str) -> Value {
+        let path = format!("{}/../proto/plugin/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        from_slice(&std::fs::read(path).unwrap()).unwrap()
+    }
+
+    fn check<T: Serialize + DeserializeOwned>(name: &str) {
+        let message: T = from_value(example(name)).unwrap();
+        assert_eq!(json!(message), example(name), "{name}");
+    }
+
     #[test]
-    fn the_messages_have_the_names_of_the_contract() {
+    fn names_and_messages_are_as_in_the_examples() {
+        let names = json!({
+            "protocol": PROTOCOL,
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE],
+            "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY],
+            "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
+                CANCEL_JOBS_HEADER],
+        });
+        assert_eq!(names, example("names"));
+        check::<Hello>("hello");
+        check::<Operations>("operations");
+        check::<GrantRequest>("grant-request");
+        check::<session::Open>("session-open");
+        check::<session::NotRestored>("session-not-restored");
+        check::<session::ChangesRequest>("session-changes-request");
+        check::<session::Changes>("session-changes");
+        let (id, answer) = ("request-1", &from_value(example("grant-answer")).unwrap());
+        assert_eq!(
+            json!(AnswerToRequest { id, answer }),
+            example("grant-answer")
+        );
+    }
+
+    #[test]
+    fn state_and_caller_are_as_in_the_examples() {
+        let (rights, groups) = (&example("state")["rights"], ["analysts".to_owned()]);
         let state = PushedState {
             revision: Revision {
                 clock_ms: 1_767_225_600_042,
                 index: 17,
             },
             pools: vec![PushedPool {
-                name: "x".to_owned(),
+                name: "etl".to_owned(),
                 weight: 1,
                 min_share: 2,
                 scheduling_mode: SchedulingMode::Fair,
             }],
             rights: PushedRights {
                 mode: "ON",
-                grants: vec![GrantMessage::from(
-                    &Grant::parse(
-                        "SELECT",
-                        "sales.orders",
-                        "group a",
-                        libra_proto::types::Naming::Sql,
-                    )
-                    .unwrap(),
-                )],
-                users: vec![PushedUser {
-                    name: "ann".to_owned(),
-                    groups: vec!["a".to_owned()],
-                    is_admin: true,
-                }],
-                groups: BTreeSet::new(),
+                grants: from_value(rights["grants"].clone()).unwrap(),
+                users: from_value(rights["users"].clone()).unwrap(),
+                groups: groups.clone().into(),
             },
         };
-        let pushed = json!({
-            "revision": "1767225600042-17",
-            "pools": [{"name": "x", "weight": 1, "minShare": 2, "schedulingMode": "FAIR"}],
-            "rights": {
-                "mode": "ON",
-                "grants": [{"right": "SELECT", "kind": "TABLE",
-                    "name": ["spark_catalog", "sales", "orders"], "to": "group a"}],
-                "users": [{"name": "ann", "groups": ["a"], "isAdmin": true}],
-            },
+        assert_eq!(json!(state), example("state"));
+        let header = state.caller_header(&StatementAccess {
+            groups: groups.into(),
+            is_admin: true,
+            is_reader: true,
+            runs_again: true,
         });
-        assert_eq!(serde_json::to_value(&state).unwrap(), pushed);
-        let answer = json!({"next": 4712, "operations": {
-            "a": {"runningTasks": 3, "coreMs": 1234, "readBytes": 1, "writtenBytes": 2, "shuffleBytes": 3,
-                "spillBytes": 4, "tasks": 9, "failedTasks": 5, "reads": ["a.b.c"]},
-            "b": {"runningTasks": 0, "waitsFor": {"table": "spark_catalog.default.t", "operations": ["a"]}},
-        }});
-        let read: Operations = serde_json::from_value(answer).unwrap();
-        assert_eq!(read.next, 4712);
-        let busy = SparkOperation {
-            running_tasks: 3,
-            core_ms: 1234,
-            read_bytes: 1,
-            written_bytes: 2,
-            shuffle_bytes: 3,
-            spill_bytes: 4,
-            tasks: 9,
-            failed_tasks: 5,
-            reads: vec!["a.b.c".to_owned()],
-            ..SparkOperation::default()
-        };
-        assert_eq!(read.operations["a"], busy);
-        let wait = TableWait {
-            table: "spark_catalog.default.t".to_owned(),
-            operations: vec!["a".to_owned()],
-        };
-        assert_eq!(read.operations["b"].waits_for, Some(wait));
+        let headers = MetadataMap::from_headers([header].into_iter().collect());
+        let caller = headers.get_bin(CALLER_HEADER).unwrap().to_bytes().unwrap();
+        assert_eq!(from_slice::<Value>(&caller).unwrap(), example("caller"));
     }
 }

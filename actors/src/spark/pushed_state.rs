@@ -73,7 +73,7 @@ pub struct GrantMessage {
 }
 
 /// A user and the user's groups at the last login. A view runs with its owner's rights, even if the owner is absent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PushedUser {
     pub name: String,
@@ -116,7 +116,7 @@ struct Caller<'a> {
 }
 
 /// The request header that tells the plug-in what the sender of a request may do.
-const CALLER_HEADER: &str = "libra-caller-bin";
+pub(super) const CALLER_HEADER: &str = "libra-caller-bin";
 
 impl PushedState {
     /// The header that describes the sender of a request. The header lists only groups that have grants, because Spark

@@ -28,7 +28,7 @@ pub const USER_HEADER: &str = "libra-user";
 
 /// The request header that asks Libra's plug-in to cancel the operation's jobs instead of interrupting its
 /// thread.
-const CANCEL_JOBS_HEADER: &str = "libra-cancel-jobs";
+pub(super) const CANCEL_JOBS_HEADER: &str = "libra-cancel-jobs";
 
 /// Last part of the error class that Spark returns if the clone exists already.
 const CLONE_EXISTS: &str = "TARGET_SESSION_ID_ALREADY_EXISTS";
@@ -119,12 +119,17 @@ impl SparkSession {
         Ok(answer.interrupted_ids.iter().any(|id| id == operation_id))
     }
 
-    /// Whether the SparkContext of this session is alive; see [`Client::has_context`].
+    /// Whether the SparkContext of this session is alive; see [`Client::context_id`].
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn has_context(&self) -> Result<bool, SparkError> {
-        self.client.has_context(CONTEXT_LIMIT).await
+        Ok(self.client.context_id(CONTEXT_LIMIT).await?.is_some())
+    }
+
+    /// Whether Spark may still run tasks of an operation that has ended. Also true if Spark does not answer.
+    pub async fn may_have_tasks(&self, operation_id: &str) -> bool {
+        self.client.may_have_tasks(operation_id).await
     }
 
     /// How the jobs of an ended operation have ended. `None` if Spark's web UI does not answer.

@@ -14,11 +14,9 @@ use serde_json::json;
 use super::error::{SparkError, SparkErrorKind};
 use super::session::SparkSession;
 
-/// The id of a session follows, as JSON.
-const CHANGES_KEY: &str = "libra.session/";
+/// A [`ChangesRequest`] follows, as JSON.
+pub(super) const CHANGES_KEY: &str = "libra.session/";
 pub(super) const OPEN_KEY: &str = "libra.session";
-/// Part of the error message from a plug-in that does not know [`OPEN_KEY`].
-pub(super) const UNKNOWN_KEY: &str = "unknown key";
 /// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -32,16 +30,48 @@ struct ObjectMessage {
     call: bool,
 }
 
-#[derive(Debug, Deserialize)]
-struct Changes {
+/// Asks the plug-in to restore a session, and to record its changes from then on.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Open {
+    user: String,
+    session: String,
+    act_as: String,
+    is_clone: bool,
+    last: u64,
+    entries: Vec<ObjectMessage>,
+}
+
+impl Open {
+    /// The request for a session without any state.
+    pub(super) fn empty(user: &str, session: &str) -> Self {
+        Self {
+            user: user.to_owned(),
+            session: session.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ChangesRequest {
+    user: String,
+    session: String,
+    since: u64,
+    hand_over: Option<bool>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Changes {
     last: u64,
     kept: Vec<u64>,
     entries: Vec<ObjectMessage>,
 }
 
 /// An object that could not be restored.
-#[derive(Debug, Deserialize)]
-struct Failed {
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct NotRestored {
     what: String,
     why: String,
 }
@@ -61,22 +91,20 @@ impl SparkSession {
         is_clone: bool,
     ) -> Result<Option<String>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
-        let entries: Vec<_> = objects.map(message_of).collect();
-        let request = json!({
-            "user": self.user_id(), "session": self.session_id(), "actAs": user, "isClone": is_clone,
-            "last": state.map_or(0, |state| state.last), "entries": entries,
+        let request = json!(Open {
+            act_as: user.to_owned(),
+            is_clone,
+            last: state.map_or(0, |state| state.last),
+            entries: objects.map(message_of).collect(),
+            ..Open::empty(self.user_id(), &self.session_id())
         });
         let client = self.client();
         let answer = client.set_in_plugin(OPEN_KEY, request.to_string(), RESTORE_LIMIT);
-        let answer = match answer.await {
-            // The plug-in is of an older release.
-            Err(error) if error.error.message.contains(UNKNOWN_KEY) => None,
-            answer => answer?,
-        };
+        let answer = answer.await?;
         if answer.as_deref() == Some("") {
             return Err(self.is_gone());
         }
-        let failed = answer.and_then(|answer| serde_json::from_str::<Vec<Failed>>(&answer).ok());
+        let failed = answer.and_then(|answer| client.read::<Vec<NotRestored>>(&answer).ok());
         let Some(failed) = failed else {
             return Ok(None);
         };
@@ -120,16 +148,16 @@ impl SparkSession {
     ) -> Result<SessionStateChange, SparkError> {
         let since = known.filter(|known| !known.too_large);
         let since = since.map_or(0, |known| known.last);
-        let request = json!({
-            "user": self.user_id(), "session": self.session_id(), "since": since, "handOver": hand_over,
+        let request = json!(ChangesRequest {
+            user: self.user_id().to_owned(),
+            session: self.session_id(),
+            since,
+            hand_over,
         });
         let answer = self.client().ask_plugin(format!("{CHANGES_KEY}{request}"));
         let answer = answer.await?.filter(|answer| !answer.is_empty());
         let answer = answer.ok_or_else(|| self.is_gone())?;
-        let changes: Changes = serde_json::from_str(&answer).map_err(|error| {
-            let what = format!("the state of a session: {error}");
-            SparkError::unreadable(&self.client().at_endpoint(&what))
-        })?;
+        let changes: Changes = self.client().read(&answer)?;
         let mut change = SessionStateChange {
             spark_session_id: self.session_id(),
             since,
@@ -145,9 +173,7 @@ impl SparkSession {
         }
         Ok(change)
     }
-}
 
-impl SparkSession {
     /// The error if the plug-in does not know the session, because Spark was restarted.
     fn is_gone(&self) -> SparkError {
         let message = self.client().at_endpoint("the Spark session is gone");

@@ -21,7 +21,7 @@ pub enum DriverPhase {
 
 /// A driver's report to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct DriverReport {
     /// Random id of the driver process, which the process generates at its start.
     pub driver: String,
@@ -57,4 +57,30 @@ pub struct DriverResponse {
     pub wanted: bool,
     /// The REST addresses of all coordinators.
     pub coordinators: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{BatchDriverReport, BatchDriverResponse, LogLength};
+
+    /// The plug-in's tests read the same files.
+    fn check<T: Serialize + DeserializeOwned>(name: &str) {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/plugin");
+        let text = std::fs::read(format!("{folder}/{name}.json")).unwrap();
+        let example: Value = serde_json::from_slice(&text).unwrap();
+        assert_eq!(json!(T::deserialize(&example).unwrap()), example, "{name}");
+    }
+
+    #[test]
+    fn the_messages_of_drivers_are_as_in_the_examples() {
+        check::<DriverReport>("application-report");
+        check::<DriverResponse>("application-response");
+        check::<BatchDriverReport>("batch-report");
+        check::<BatchDriverResponse>("batch-response");
+        check::<LogLength>("batch-log-length");
+    }
 }

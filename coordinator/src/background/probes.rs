@@ -191,9 +191,9 @@ async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextChe
 struct ContextCheck {
     client: Client,
     answered_at: Instant,
-    /// Whether sessions can be opened. That holds until the server is replaced, so it is not checked each time.
-    is_usable: bool,
-    /// Why they could not be opened at the last check.
+    /// The id of the server on which sessions could be opened. Only a server with another id is checked again.
+    usable_id: Option<String>,
+    /// Why sessions could not be opened at the last check.
     unusable: Option<Defect>,
 }
 
@@ -206,28 +206,27 @@ impl ContextCheck {
         Some(Self {
             client: Client::new(endpoint, options).ok()?,
             answered_at: Instant::now(),
-            is_usable: false,
+            usable_id: None,
             unusable: None,
         })
     }
 
     /// Returns why the endpoint cannot run statements; `None` if it can.
     async fn defect(&mut self) -> Option<Defect> {
-        let Ok(is_running) = self.client.has_context(CONTEXT_TIMEOUT).await else {
-            // Behind a proxy, this is the only sign of a restart.
-            self.is_usable = false;
+        let Ok(id) = self.client.context_id(CONTEXT_TIMEOUT).await else {
+            self.usable_id = None;
             let is_silent = self.answered_at.elapsed() > MAX_SILENCE;
             let silent = is_silent.then(|| Defect::stopped(SILENT));
             return silent.or_else(|| self.unusable.clone());
         };
         self.answered_at = Instant::now();
-        if !is_running {
+        if id.is_none() {
             return Some(Defect::stopped(STOPPED));
         }
-        if !self.is_usable
+        if self.usable_id != id
             && let Ok(unusable) = self.client.why_unusable(CONTEXT_TIMEOUT).await
         {
-            self.is_usable = unusable.is_none();
+            self.usable_id = id.filter(|_| unusable.is_none());
             self.unusable = unusable.map(Defect::from);
         }
         self.unusable.clone()

@@ -100,7 +100,7 @@ async fn long_real_rights_hold_in_applications_of_sessions() -> Result<()> {
 
 #[tokio::test]
 async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Result<()> {
-    const WHY: &str = "built for another release";
+    const WHY: &str = "Libra's plug-in was built for Spark ";
     let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run long`")?;
     let spark = SparkServer::builder().with_plugin();
     let spark = spark.start_in(home.into()).await?;
@@ -113,6 +113,13 @@ async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Resul
     let select = Submit::sql("SELECT 1");
     let refusal = node.api.try_submit("default", &select, 0).await?;
     ensure!(refusal.problem(409)?.detail.contains(WHY), "{refusal:?}");
+    // A request with a key may be a repetition, so it is accepted, and waits.
+    let path = "sessions/default/statements?wait=0";
+    let keyed = node.api.request(reqwest::Method::POST, path);
+    let keyed = keyed.header("Idempotency-Key", "1").json(&select);
+    let queued: libra_tests::harness::Statement = node.api.send(keyed).await?.json(&[202])?;
+    let waits_for = queued.waiting_for.and_then(|it| it.message);
+    ensure!(waits_for.is_some_and(|it| it.contains(WHY)));
     let said = admin(&node, "doctor").await?;
     println!("{said}");
     ensure!(said.contains(WHY) && said.contains("build.sh"), "{said}");

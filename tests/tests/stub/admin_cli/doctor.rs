@@ -83,5 +83,12 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
     until("doctor to be content", TIME_LIMIT, || async {
         Ok(!doctor(&node).await?.contains("cannot use"))
     })
+    .await?;
+
+    // The server is replaced so fast that no probe finds its port closed.
+    stub.configure(|settings| settings.is_spark_3 = true);
+    until("doctor to say it again", TIME_LIMIT, || async {
+        Ok(doctor(&node).await?.contains(WHY))
+    })
     .await
 }

@@ -375,6 +375,20 @@ mod tests {
         explain(JOB, time_ms, serde_json::from_value(report).unwrap())
     }
 
+    /// The plug-in's tests read the same file.
+    #[test]
+    fn the_report_is_as_in_the_examples() {
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../proto/plugin/profile.json"
+        );
+        let mut example: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        let report = Report::deserialize(&example).unwrap();
+        assert_eq!(report.plans[0][0].rows, Some(94));
+        example["stages"][0]["skew"] = json!(0.0);
+        assert_eq!(json!(report.stages), example["stages"]);
+    }
+
     #[test]
     fn the_plan_is_an_indented_list_of_steps() {
         let stages = [stage(1, 500), stage(2, 100), stage(3, 9_000), stage(4, 50)];
