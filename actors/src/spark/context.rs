@@ -17,12 +17,9 @@ use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
-use super::plugin_calls::{Hello, PROTOCOL};
+use super::plugin_calls::{Hello, PROBE_SESSION, PROTOCOL};
 use super::session_state::{OPEN_KEY, Open};
 
-/// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
-/// only one session in Spark.
-pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// Error message of grpc-java when the server's code throws an exception. Without a SparkContext, this also
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";

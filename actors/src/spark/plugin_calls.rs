@@ -24,10 +24,12 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
 use super::client::{Client, Rpc, user_context};
-use super::context::PROBE_SESSION;
 use super::error::{SparkError, SparkErrorKind};
 use super::pushed_state::{GrantMessage, PushedState};
 
+/// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
+/// only one session in Spark.
+pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
 /// The version of the protocol. It changes only if one side can no longer understand the other.
 pub(super) const PROTOCOL: u32 = 1;
 /// The request header that makes the plug-in answer a call itself. Its value is [`PROTOCOL`].
