@@ -95,7 +95,7 @@ PURE = [
     "raft/src/formation/decide.rs",
     "raft/src/registry/**/*.rs",
     "raft/src/succession.rs",
-    "tests/src/cancel/plan.rs",
+    "tests/src/scenarios/cancel/plan.rs",
     "tests/src/chaos/act.rs",
     "tests/src/chaos/draw.rs",
     "tests/src/chaos/fault.rs",
@@ -103,8 +103,8 @@ PURE = [
     "tests/src/evidence/executions.rs",
     "tests/src/evidence/injections.rs",
     "tests/src/figures.rs",
+    "tests/src/report.rs",
     "tests/whitebox/src/bench/failover/table.rs",
-    "tests/whitebox/src/bench/table/text.rs",
 ]
 SAYS_PURE = re.compile(r"^//!.*\bPURE\b", re.M)
 IMPURE = re.compile(

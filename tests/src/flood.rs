@@ -15,6 +15,7 @@ use libra_proto::spark::{
     ConfigRequest, ExecutePlanRequest, LocalRelation, Plan, ReattachOptions, Relation, UserContext,
     config_request, plan, relation,
 };
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -86,6 +87,29 @@ impl Target {
 
     fn bearer(&self) -> String {
         format!("Bearer {}", self.token)
+    }
+}
+
+/// Floods a running coordinator as one user, until it is killed. `libra-bench flood` starts it.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Flood {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    size: Size,
+}
+
+impl Flood {
+    pub(crate) async fn run(&self) -> Result<()> {
+        let mut files = getrlimit(Resource::Nofile);
+        files.current = files.maximum;
+        setrlimit(Resource::Nofile, files)?;
+        let mut flood = start(&self.target, &self.size).await?;
+        // The tasks never end, unless one panics.
+        while let Some(ended) = flood.join_next().await {
+            ended?;
+        }
+        Ok(())
     }
 }
 

@@ -3,23 +3,18 @@
 //!
 //! **Invariant:** the product never depends on this crate.
 
-pub mod applications;
-pub mod batches;
-pub mod cancel;
 pub mod chaos;
 mod checkers;
-pub mod connect;
 mod dice;
 mod evidence;
 pub mod figures;
 pub mod flood;
 pub mod harness;
 pub mod kill;
-pub mod lost_servers;
-pub mod otlp;
+pub mod report;
+pub mod scenarios;
 pub mod scene;
 pub mod stub;
-pub mod writes;
 
 pub use checkers::{Write, speakers};
 

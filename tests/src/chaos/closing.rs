@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::Fault;
 use super::clients::Clients;
 use super::rig::Rig;
-use crate::evidence::{Dialect, Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
+use crate::evidence::{Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
 use crate::harness::{Api, Marker, State, Statement, Submit, until_some};
 use crate::kill::Referee;
 use crate::kill::calls::Calls;
@@ -102,18 +102,10 @@ async fn collect(
     for last in &mut evidence.nodes {
         last.answered = last_requests(rig.cluster.api(last.node)?, &rig.sessions).await;
     }
-    let slots_whole = check_slots(api, rig, referee.dialect()).await;
+    let session = rig.sessions.first().context("no session")?;
+    let slots_whole = check_all_slots(api, session, rig.slots, referee.dialect()).await;
     evidence.slots_whole = Some(slots_whole.map_err(|error| format!("{error:#}")));
     hashes(rig, evidence).await
-}
-
-async fn check_slots(api: &Api, rig: &Rig, dialect: Dialect) -> Result<()> {
-    let session = rig.sessions.first().context("no session")?;
-    let code = match dialect {
-        Dialect::Stub => |marker: Marker| format!("/* stub: hang */ SELECT {marker}"),
-        Dialect::Spark => |marker: Marker| marker.sleeping(60_000),
-    };
-    check_all_slots(api, session, rig.slots, code).await
 }
 
 /// Records index and state hash of every node, if possible when all have the same index.

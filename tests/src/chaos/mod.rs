@@ -30,51 +30,39 @@ mod strike;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use anyhow::{Context, Result};
 
-pub use crate::checkers::Verdict;
 pub use delay::Delay;
 pub use fault::Fault;
 pub use options::Options;
-pub use prove::{Proof, Prove};
-pub use report::{Report, Row};
+pub use report::Row;
 
+use crate::checkers::Verdict;
 use crate::evidence::Evidence;
 use crate::evidence::file::{self, Head};
+use crate::report::Report;
 use place::Place;
 use place::hosts::Hosts;
-use report::Machine;
+use report::{Machine, Table};
 
 /// One run of the program.
 #[derive(Debug)]
 pub struct Session {
     place: Place,
-    seed: u64,
     hosts: Option<Hosts>,
 }
 
-/// The place chosen by [`enter`]. Needed to open a [`Session`].
-#[derive(Debug)]
-pub struct Entrance(Place);
-
-/// Decides where the nodes will run. If this machine allows namespaces, restarts the program in its
-/// own namespaces and does not return. Call it before any thread is started.
-///
-/// # Errors
-/// If the program cannot be restarted.
-pub fn enter(options: &Options) -> Result<Entrance> {
-    place::inside::enter(options.loopback()).map(Entrance)
-}
-
 impl Session {
-    /// Sets up the network for the nodes.
+    /// Sets up the network for the nodes. If this machine allows namespaces, first restarts the
+    /// program in its own namespaces.
     ///
     /// # Errors
-    /// If a tool fails.
-    pub async fn open(entrance: Entrance, options: &Options) -> Result<Self> {
-        let Entrance(place) = entrance;
+    /// If the program cannot be restarted, or a tool fails.
+    pub async fn open(options: &Options) -> Result<Self> {
+        let place = place::inside::enter(options.loopback(), options.seed)?;
         let hosts = match place {
             Place::Namespaces => {
                 place::inside::settle().await?;
@@ -82,60 +70,52 @@ impl Session {
             }
             Place::Loopback(_) => None,
         };
-        Ok(Self {
-            seed: row::seed(options)?,
-            place,
-            hosts,
-        })
+        Ok(Self { place, hosts })
     }
 
-    /// Runs all chosen faults. Calls `on_row` after each fault, and writes the report.
+    /// Runs all chosen faults. Prints and writes the table after each fault.
     ///
     /// # Errors
     /// If the report cannot be written.
-    pub async fn run(&mut self, options: &Options, mut on_row: impl FnMut(&Row)) -> Result<Report> {
+    pub async fn run(&mut self, options: &Options, report: &mut Report) -> Result<()> {
         let real = options.spark.is_some();
         let spark = if real {
             "a real Spark"
         } else {
             "a stub of Spark Connect with a ledger"
         };
-        let mut report = Report {
+        let mut table = Table {
             machine: Machine::here(self.place.to_string(), spark.to_owned()),
             nodes: options.nodes,
-            command: self.command(options),
+            command: command(options),
             rows: Vec::new(),
             not_run: BTreeMap::new(),
         };
         for fault in options.chosen() {
             if let Some(why) = draw::hindrance(fault, &self.place, real) {
-                report.not_run.insert(fault.to_string(), why);
+                table.not_run.insert(fault.to_string(), why);
                 continue;
             }
-            let row = match self.row(fault, options, self.seed).await {
+            let row = match self.row(fault, options, options.seed).await {
                 Ok(row) => row,
-                Err(error) => self.not_begun(fault, options, &error),
+                Err(error) => not_begun(fault, options, &error),
             };
-            on_row(&row);
-            report.rows.push(row);
-            write(&options.report, &report)?;
+            writeln!(io::stdout(), "{row}")?;
+            match &row.verdict {
+                Verdict::Pass => {}
+                Verdict::Violated => report.broken(format!("{fault}: see the table")),
+                Verdict::Unknown(why) => report.inconclusive(format!("{fault}: {why}")),
+            }
+            if options.strict && row.in_time == Some(false) {
+                report.broken(format!("{fault}: a time limit was missed"));
+            }
+            report.add("faults injected", row.injections);
+            table.rows.push(row);
+            write(&options.report, &table)?;
         }
-        write(&options.report, &report)?;
-        Ok(report)
-    }
-
-    /// Turns off one safety check after another, and tests whether the checkers notice. Calls
-    /// `on_proof` after each.
-    ///
-    /// # Errors
-    /// If a report cannot be written.
-    pub async fn prove(
-        &mut self,
-        options: &Options,
-        what: &Prove,
-        on_proof: impl FnMut(&str),
-    ) -> Result<Vec<Proof>> {
-        prove::prove(self, options, what, on_proof).await
+        report.note(table.to_string());
+        report.require("faults injected", 1);
+        write(&options.report, &table)
     }
 
     /// Runs one fault and writes its history. If the fault is not passed in time, also writes the
@@ -167,36 +147,36 @@ impl Session {
         }
         Ok(row)
     }
-
-    /// The row of a fault whose cluster did not start. Its verdict is "unknown".
-    fn not_begun(&self, fault: Fault, options: &Options, why: &anyhow::Error) -> Row {
-        let head = Head {
-            fault: fault.to_string(),
-            seed: self.seed,
-            nodes: options.nodes,
-            wanted: options.times(),
-            broken: Some(format!("not begun: {why:#}")),
-            ..Head::default()
-        };
-        Row::of(&head, &Evidence::default())
-    }
-
-    fn command(&self, options: &Options) -> String {
-        let faults: Vec<String> = options.chosen().iter().map(Fault::to_string).collect();
-        format!(
-            "libra-chaos --faults {} --injections {} --nodes {} --seed {}",
-            faults.join(","),
-            options.times(),
-            options.nodes,
-            self.seed
-        )
-    }
 }
 
-fn write(dir: &Path, report: &Report) -> Result<()> {
+/// The row of a fault whose cluster did not start. Its verdict is "unknown".
+fn not_begun(fault: Fault, options: &Options, why: &anyhow::Error) -> Row {
+    let head = Head {
+        fault: fault.to_string(),
+        seed: options.seed,
+        nodes: options.nodes,
+        wanted: options.injections,
+        broken: Some(format!("not begun: {why:#}")),
+        ..Head::default()
+    };
+    Row::of(&head, &Evidence::default())
+}
+
+fn command(options: &Options) -> String {
+    let faults: Vec<String> = options.chosen().iter().map(Fault::to_string).collect();
+    format!(
+        "libra-chaos cluster --faults {} --count {} --nodes {} --seed {}",
+        faults.join(","),
+        options.injections,
+        options.nodes,
+        options.seed
+    )
+}
+
+fn write(dir: &Path, table: &Table) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
-    fs::write(dir.join("report.md"), report.to_string())?;
-    let json = serde_json::to_string_pretty(report)?;
+    fs::write(dir.join("report.md"), table.to_string())?;
+    let json = serde_json::to_string_pretty(table)?;
     fs::write(dir.join("report.json"), json)?;
     Ok(())
 }

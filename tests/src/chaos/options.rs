@@ -6,14 +6,14 @@ use clap::Args;
 
 use super::Fault;
 
-/// How much is done, to what.
+/// How much is done, to what. The options of all scenarios fill the skipped fields.
 #[derive(Debug, Clone, Args)]
 pub struct Options {
     /// The faults to inject, one table row each [default: all].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub faults: Vec<Fault>,
     /// How often each fault is injected.
-    #[arg(long, default_value_t = 30)]
+    #[arg(skip)]
     pub injections: usize,
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=5))]
@@ -21,9 +21,9 @@ pub struct Options {
     /// Statements that may run at once [default: 24]; always 10 for faults that fill pools.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub slots: Option<u64>,
-    /// Seed for victims, combinations of faults and work [default: random].
-    #[arg(long)]
-    pub seed: Option<u64>,
+    /// Seed for victims, combinations of faults and work.
+    #[arg(skip)]
+    pub seed: u64,
     /// A real Spark Connect endpoint, `sc://host:port`, instead of the stub.
     #[arg(long, requires = "spark_ui")]
     pub spark: Option<String>,
@@ -31,7 +31,7 @@ pub struct Options {
     #[arg(long)]
     pub spark_ui: Option<String>,
     /// Folder for the report and the histories.
-    #[arg(long, default_value = "chaos-report")]
+    #[arg(skip)]
     pub report: PathBuf,
     /// Turns off safety checks, such as `epoch-check,…`; needs a build that allows it.
     #[arg(long)]
@@ -42,8 +42,8 @@ pub struct Options {
     /// Uses plain processes on the loopback interface, even as root.
     #[arg(long)]
     pub loopback: bool,
-    /// A short run: some faults, a few times each. Other options override it.
-    #[arg(long)]
+    /// A short run: only some faults, unless `faults` names others.
+    #[arg(skip)]
     pub short: bool,
     /// Also fails the run if a time limit is missed.
     #[arg(long)]
@@ -72,8 +72,6 @@ const SHORT: &[Fault] = &[
     Fault::Pools,
     Fault::Mixed,
 ];
-/// Maximum number of injections of each fault in the short run.
-const SHORT_INJECTIONS: usize = 2;
 
 impl Options {
     /// The faults of this run.
@@ -85,16 +83,6 @@ impl Options {
             SHORT.to_vec()
         } else {
             Fault::all().to_vec()
-        }
-    }
-
-    /// How often each fault is injected.
-    #[must_use]
-    pub fn times(&self) -> usize {
-        if self.short {
-            self.injections.min(SHORT_INJECTIONS)
-        } else {
-            self.injections
         }
     }
 

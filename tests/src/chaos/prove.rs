@@ -5,26 +5,16 @@
 //!
 //! **Invariant:** "not found out" and "not run" are reported as such. Neither is a proof.
 
-use std::fmt::{self, Display, Formatter};
+use std::io::{self, Write as _};
 
-use clap::Args;
+use anyhow::{Result, ensure};
 
 use super::options::Options;
 use super::place::Place;
 use super::report::Row;
 use super::{Fault, Session};
 use crate::checkers::Verdict;
-
-#[derive(Debug, Clone, Args)]
-#[group(id = "proof")]
-pub struct Prove {
-    /// Safety checks to turn off, by name, and `fsync` [default: all].
-    #[arg(long, value_delimiter = ',')]
-    pub only: Vec<String>,
-    /// Within how many runs each must be detected [default: as in the table].
-    #[arg(long)]
-    pub runs: Option<usize>,
-}
+use crate::report::Report;
 
 /// One safety check to turn off, a fault that needs it, and the number of runs and injections
 /// within which the checkers must detect that.
@@ -109,87 +99,53 @@ const CASES: &[Case] = &[
     },
 ];
 
-/// Result of one case.
-#[derive(Debug, Clone)]
-pub struct Proof {
-    off: &'static str,
-    fault: Fault,
-    runs: usize,
-    result: CaseResult,
-}
-
-#[derive(Debug, Clone)]
-enum CaseResult {
-    /// Number of the run, and the checks that found it.
-    FoundOut(usize, Vec<String>),
-    /// No run found it. Holds the result of the last run.
-    NotFoundOut(String),
-    /// Holds the reason.
-    NotRun(String),
-}
-
-impl Proof {
-    /// Whether the checkers detected the missing safety check.
-    #[must_use]
-    pub fn found_out(&self) -> bool {
-        matches!(self.result, CaseResult::FoundOut(..))
-    }
-}
-
-impl Display for Proof {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (off, fault, runs) = (self.off, self.fault, self.runs);
-        write!(f, "{off} off, {fault}: ")?;
-        match &self.result {
-            CaseResult::FoundOut(run, by) => {
-                write!(f, "found out in run {run} of {runs}, by {}", by.join(", "))
-            }
-            CaseResult::NotFoundOut(last) => write!(f, "NOT found out in {runs} runs; {last}"),
-            CaseResult::NotRun(why) => write!(f, "not run: {why}"),
+impl Session {
+    /// Turns off the safety checks in `only`, or all, one after another. The checkers must detect
+    /// each within `runs` runs; `None` stands for the number in its case.
+    ///
+    /// # Errors
+    /// If a name is unknown, or the output cannot be written.
+    pub async fn prove(
+        &mut self,
+        options: &Options,
+        only: &[String],
+        runs: Option<usize>,
+        report: &mut Report,
+    ) -> Result<()> {
+        let known: Vec<&str> = CASES.iter().map(|case| case.off).collect();
+        for name in only {
+            ensure!(
+                known.contains(&name.as_str()),
+                "--only {name}: it must be one of {known:?}"
+            );
         }
+        let wanted = |case: &&Case| only.is_empty() || only.iter().any(|name| name == case.off);
+        for case in CASES.iter().filter(wanted) {
+            let name = format!("{} off, {}", case.off, case.fault);
+            if let Some(why) = missing(case, &self.place) {
+                report.inconclusive(format!("{name}: not run: {why}"));
+                continue;
+            }
+            match self.detect(options, case, runs.unwrap_or(case.runs)).await {
+                Ok(how) => {
+                    writeln!(io::stdout(), "{name}: {how}")?;
+                    report.add(format!("detected: {name}"), 1);
+                }
+                Err(why) => report.broken(format!("{name}: {why}")),
+            }
+        }
+        Ok(())
     }
-}
 
-/// Turns off one safety check after another. Calls `on_proof` after each.
-///
-/// # Errors
-/// If a report cannot be written.
-pub(super) async fn prove(
-    session: &mut Session,
-    options: &Options,
-    what: &Prove,
-    mut on_proof: impl FnMut(&str),
-) -> anyhow::Result<Vec<Proof>> {
-    let mut proofs = Vec::new();
-    let wanted = |off: &str| what.only.is_empty() || what.only.iter().any(|name| name == off);
-    for case in CASES.iter().filter(|case| wanted(case.off)) {
-        let runs = what.runs.unwrap_or(case.runs);
-        let proof = Proof {
-            off: case.off,
-            fault: case.fault,
-            runs,
-            result: try_case(session, options, case, runs).await?,
-        };
-        on_proof(&proof.to_string());
-        proofs.push(proof);
-    }
-    Ok(proofs)
-}
-
-async fn try_case(
-    session: &mut Session,
-    options: &Options,
-    case: &Case,
-    runs: usize,
-) -> anyhow::Result<CaseResult> {
-    if let Some(why) = missing(case, &session.place) {
-        return Ok(CaseResult::NotRun(why));
-    }
-    let mut last = String::new();
-    for run in 1..=runs {
+    /// Runs a case until the checkers detect it. Says how they did, or how the last run ended.
+    async fn detect(
+        &mut self,
+        options: &Options,
+        case: &Case,
+        runs: usize,
+    ) -> Result<String, String> {
         let mut options = options.clone();
         options.injections = case.injections;
-        options.short = false;
         options.slots = case.slots.or(options.slots);
         options.report = options.report.join(format!("without-{}", case.off));
         if case.off == FSYNC {
@@ -197,16 +153,20 @@ async fn try_case(
         } else {
             options.safety_off = Some(case.off.to_owned());
         }
-        let seed = session.seed.wrapping_add(run as u64 - 1);
-        match session.row(case.fault, &options, seed).await {
-            Ok(row) if row.verdict == Verdict::Violated => {
-                return Ok(CaseResult::FoundOut(run, seen_by(&row)));
-            }
-            Ok(row) => last = format!("the last: {}", row.verdict),
-            Err(error) => last = format!("the last: {error:#}"),
+        let mut last = String::new();
+        for run in 1..=runs {
+            let seed = options.seed.wrapping_add(run as u64 - 1);
+            last = match self.row(case.fault, &options, seed).await {
+                Ok(row) if row.verdict == Verdict::Violated => {
+                    let checks = seen_by(&row).join(", ");
+                    return Ok(format!("found out in run {run} of {runs}, by {checks}"));
+                }
+                Ok(row) => row.verdict.to_string(),
+                Err(error) => format!("{error:#}"),
+            };
         }
+        Err(format!("NOT found out in {runs} runs; the last: {last}"))
     }
-    Ok(CaseResult::NotFoundOut(last))
 }
 
 fn seen_by(row: &Row) -> Vec<String> {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use libra_proto::admin::NodeState;
 use tokio::time::{Instant, timeout};
 
@@ -104,7 +104,7 @@ pub(super) async fn run(
             "not all sessions served within {FIRST_STATEMENT_WITHIN:?}"
         ));
     }
-    for turn in 0..options.times() {
+    for turn in 0..options.injections {
         if broken.is_some() {
             break;
         }
@@ -145,7 +145,7 @@ pub(super) async fn run(
             nodes: options.nodes,
             slots: rig.slots,
             tolerated: evidence.tolerated.clone(),
-            wanted: options.times(),
+            wanted: options.injections,
             broken: broken.or(unknown).or(unread),
         },
         evidence,
@@ -388,18 +388,4 @@ fn minimum_duration(act: &Action) -> Duration {
         | Action::Replace(_)
         | Action::MoveSessions(_) => 0,
     })
-}
-
-/// The seed from the options, or a random one.
-///
-/// # Errors
-/// If the system clock is before 1970.
-pub(super) fn seed(options: &Options) -> Result<u64> {
-    if let Some(seed) = options.seed {
-        return Ok(seed);
-    }
-    let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
-    Ok(u64::from(
-        now.context("a clock before 1970")?.subsec_nanos(),
-    ))
 }

@@ -5,10 +5,11 @@ use std::fmt;
 use serde::Serialize;
 
 /// The judgement of a check, or of a run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
     /// All promises were kept, and there was enough evidence.
+    #[default]
     Pass,
     /// A promise was broken.
     Violated,
@@ -85,25 +86,6 @@ pub enum Class {
 }
 
 impl Class {
-    /// All classes, in the order of reports.
-    pub const ALL: [Self; 15] = [
-        Self::Lost,
-        Self::Doubled,
-        Self::Back,
-        Self::Owners,
-        Self::WrongEnd,
-        Self::Written,
-        Self::Bytes,
-        Self::Slots,
-        Self::Share,
-        Self::Key,
-        Self::Phantom,
-        Self::Stale,
-        Self::Differs,
-        Self::Never,
-        Self::Odd,
-    ];
-
     /// The check that finds this class of violation.
     #[must_use]
     pub fn check(self) -> Check {
@@ -165,6 +147,13 @@ impl Violation {
     }
 }
 
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let job = self.job.as_deref().unwrap_or("-");
+        write!(f, "{} {job}: {}", self.class, self.text)
+    }
+}
+
 /// A check of a run. `I1` to `I10` are the invariants in ARCHITECTURE.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -195,19 +184,7 @@ pub enum Check {
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Lost => "lost",
-            Self::Doubled => "doubled",
-            Self::Ends => "ends",
-            Self::Writes => "writes",
-            Self::States => "states",
-            Self::Bytes => "bytes",
-            Self::Reads => "reads",
-            Self::Slots => "slots",
-            Self::Pools => "pools",
-            Self::Agreement => "agreement",
-            Self::Rates => "rates",
-        })
+        f.write_str(&format!("{self:?}").to_lowercase())
     }
 }
 
@@ -259,11 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn every_class_belongs_to_a_check_and_stands_in_the_list_once() {
-        for class in Class::ALL {
-            let times = Class::ALL.iter().filter(|other| **other == class).count();
-            assert_eq!(times, 1, "{class}");
-        }
+    fn a_check_without_evidence_is_unknown() {
         let finding = Finding::of(Check::Lost, vec![]).unless(true, "why");
         assert_eq!(finding.verdict, Verdict::Unknown("why".to_owned()));
     }

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use chrono::{DateTime, NaiveDateTime, Utc};
 use reqwest::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -17,8 +16,6 @@ use super::wait::until;
 
 /// Maximum delay of Spark's record.
 const RECORDED_WITHIN: Duration = Duration::from_secs(30);
-/// Spark's time format, always in GMT.
-const TASK_TIME: &str = "%Y-%m-%dT%H:%M:%S%.fGMT";
 
 /// One SQL execution in Spark's own list.
 #[derive(Debug, Clone, Deserialize)]
@@ -61,9 +58,6 @@ struct Stage {
     /// Milliseconds.
     #[serde(default)]
     executor_run_time: u64,
-    /// Nanoseconds.
-    #[serde(default)]
-    executor_cpu_time: u64,
     #[serde(rename = "firstTaskLaunchedTime")]
     launched: Option<String>,
 }
@@ -75,10 +69,6 @@ pub struct Work {
     pub tasks: u64,
     /// Total time that the tasks occupied a core.
     pub run: Duration,
-    /// Total processor time.
-    pub cpu: Duration,
-    /// Start of the first task.
-    pub first_task: DateTime<Utc>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -217,15 +207,6 @@ impl SparkRest {
         Ok(stages.map(|stage| stage.scheduling_pool).collect())
     }
 
-    /// Statistics of the tasks of the ended statement with this marker. `None` while Spark has no
-    /// record of it.
-    ///
-    /// # Errors
-    /// If the UI does not respond, or returns something else.
-    pub async fn work_of(&self, marker: Marker) -> Result<Option<Work>> {
-        work(&self.stages_of(marker).await?)
-    }
-
     /// Statistics of all tasks that this Spark has run in a pool. `None` if it has no record of any.
     ///
     /// # Errors
@@ -235,7 +216,10 @@ impl SparkRest {
         let mut stages: Vec<Stage> = self.get(&format!("/{app}/stages")).await?;
         // Spark also lists stages that it has skipped.
         stages.retain(|stage| stage.launched.is_some() && stage.scheduling_pool == pool);
-        work(&stages)
+        Ok((!stages.is_empty()).then(|| Work {
+            tasks: stages.iter().map(|stage| stage.num_tasks).sum(),
+            run: Duration::from_millis(stages.iter().map(|stage| stage.executor_run_time).sum()),
+        }))
     }
 
     async fn stages_of(&self, marker: Marker) -> Result<Vec<Stage>> {
@@ -272,19 +256,4 @@ impl SparkRest {
         let app = self.application().await?;
         self.get(&format!("/{app}/stages?status=active")).await
     }
-}
-
-fn work(stages: &[Stage]) -> Result<Option<Work>> {
-    let launched = stages.iter().filter_map(|stage| stage.launched.as_deref());
-    let launched = launched.map(|at| Ok(NaiveDateTime::parse_from_str(at, TASK_TIME)?));
-    let launched: Vec<NaiveDateTime> = launched.collect::<Result<_>>()?;
-    let Some(first) = launched.iter().min() else {
-        return Ok(None);
-    };
-    Ok(Some(Work {
-        tasks: stages.iter().map(|stage| stage.num_tasks).sum(),
-        run: Duration::from_millis(stages.iter().map(|stage| stage.executor_run_time).sum()),
-        cpu: Duration::from_nanos(stages.iter().map(|stage| stage.executor_cpu_time).sum()),
-        first_task: first.and_utc(),
-    }))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::calls::Calls;
-use crate::evidence::{ExpectedEnd, History, Work};
+use crate::evidence::{Dialect, ExpectedEnd, History, Work};
 use crate::harness::{Api, Marker, Statement, Submit, until};
 
 /// Time limit for all statements to end.
@@ -101,11 +101,14 @@ pub(crate) async fn check_all_slots(
     api: &Api,
     session: &str,
     slots: usize,
-    code: fn(Marker) -> String,
+    dialect: Dialect,
 ) -> Result<()> {
     let mut jobs = BTreeSet::new();
     for _ in 0..slots {
-        let submit = Submit::sql(code(Marker::new()));
+        let submit = Submit::sql(match dialect {
+            Dialect::Stub => format!("/* stub: hang */ SELECT {}", Marker::new()),
+            Dialect::Spark => Marker::new().sleeping(60_000),
+        });
         jobs.insert(api.submit(session, &submit).await?.job_id);
     }
     let all_run = until(

@@ -34,18 +34,18 @@ const FAILPOINTS: &str = "FAILPOINTS";
 
 /// A completed kill.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Killed {
-    pub(super) cause: Cause,
-    pub(super) at: Instant,
-    pub(super) recovery: Option<Duration>,
+pub(crate) struct Killed {
+    pub(crate) cause: Cause,
+    pub(crate) at: Instant,
+    pub(crate) recovery: Option<Duration>,
 }
 
 /// The coordinator, with all kills so far.
 #[derive(Debug)]
-pub(super) struct Lives {
-    pub(super) libra: Libra,
-    pub(super) up: watch::Sender<bool>,
-    pub(super) kills: Vec<Killed>,
+pub(crate) struct Lives {
+    pub(crate) libra: Libra,
+    pub(crate) up: watch::Sender<bool>,
+    pub(crate) kills: Vec<Killed>,
 }
 
 /// Result of a wait for a process.
@@ -59,7 +59,7 @@ impl Lives {
     ///
     /// # Errors
     /// If the coordinator does not start, or ends by itself.
-    pub(super) async fn live(&mut self, deaths: Vec<Death>, referee: &mut Referee) -> Result<()> {
+    pub(crate) async fn live(&mut self, deaths: Vec<Death>, referee: &mut Referee) -> Result<()> {
         let mut left: VecDeque<Death> = deaths.into();
         let mut extra_lives = MAX_EXTRA_LIVES;
         while let Some(death) = left.pop_front() {
@@ -80,7 +80,7 @@ impl Lives {
     ///
     /// # Errors
     /// If the coordinator does not start.
-    pub(super) async fn last(&mut self) -> Result<()> {
+    pub(crate) async fn last(&mut self) -> Result<()> {
         self.libra.set_env(FAILPOINTS, None);
         self.libra.spawn()?;
         let Waited::TimeUp = self.ready_or_dead(READY_WITHIN).await? else {

@@ -11,15 +11,13 @@ use tokio::time::timeout;
 use super::calls::{ANSWER_WITHIN, Calls};
 use super::client::{Client, Signals, watch_all};
 use super::closing;
-use super::lives::Killed;
-use super::plan::Cause;
 use super::referee::Referee;
-use super::report::{Kill, Report};
 use super::targets::Targets;
-use crate::checkers::{Verdict, acknowledged, judge};
+use crate::checkers::{acknowledged, judge};
 use crate::dice::Dice;
-use crate::evidence::{Answer, Dialect, Evidence, History, Micros, Recorder};
-use crate::harness::{Api, Marker, State, until};
+use crate::evidence::{Answer, Evidence, History, Micros, Recorder};
+use crate::harness::{Api, State, until};
+use crate::report::Report;
 
 /// Time limit for clients to finish their last statements.
 const FINISH_WITHIN: Duration = Duration::from_secs(90);
@@ -44,11 +42,11 @@ pub struct Setup {
 pub struct Load {
     setup: Setup,
     calls: Calls,
-    pub(super) referee: Referee,
+    pub(crate) referee: Referee,
     clients: JoinSet<()>,
     stop: watch::Sender<bool>,
-    pub(super) kills: Vec<Killed>,
-    began: Instant,
+    /// The name and the time of each fault.
+    pub(crate) faults: Vec<(String, Instant)>,
 }
 
 impl Load {
@@ -59,7 +57,7 @@ impl Load {
     }
 
     /// Like [`Self::begin`], with clients that pause while `up` is false.
-    pub(super) fn begin_when(
+    pub(crate) fn begin_when(
         apis: &[Api],
         referee: Referee,
         setup: Setup,
@@ -76,8 +74,7 @@ impl Load {
             referee,
             clients: JoinSet::new(),
             stop,
-            kills: Vec::new(),
-            began: Instant::now(),
+            faults: Vec::new(),
             setup,
         };
         let signals = Signals {
@@ -104,11 +101,7 @@ impl Load {
 
     /// Records a fault that happened now. The report counts the statements that were running.
     pub fn record_fault(&mut self, what: &'static str) {
-        self.kills.push(Killed {
-            cause: Cause::Fault(what),
-            at: Instant::now(),
-            recovery: None,
-        });
+        self.faults.push((what.to_owned(), Instant::now()));
     }
 
     /// Waits until `more` further statements have been acknowledged.
@@ -131,26 +124,41 @@ impl Load {
     /// Stops the clients after their current statements, reads the final state, and runs the
     /// checkers.
     pub async fn finish(self) -> Report {
-        self.conclude().await.0
+        let mut report = Report::default();
+        report.note(format!("seed {}", self.setup.seed));
+        self.judge(&mut report).await;
+        report
     }
 
-    /// Like [`Self::finish`], but also returns the history.
-    pub(super) async fn conclude(mut self) -> (Report, History) {
+    /// Like [`Self::finish`], and adds to an existing report.
+    pub(crate) async fn judge(mut self, report: &mut Report) {
         let evidence = self.evidence().await;
         let history = self.calls.recorder.look(History::clone);
-        let mut report = self.report(&history);
-        match evidence {
-            Ok(evidence) => self.close(&mut report, &evidence),
-            Err(error) => report.verdict = Verdict::Unknown(format!("{error:#}")),
+        for submit in &history.submits {
+            let answer = match submit.answer {
+                Answer::Ok(_) => "acknowledged",
+                Answer::Refused(_) => "refused",
+                Answer::Unknown(_) => "without an answer",
+            };
+            report.add(format!("submits {answer}: {:?}", submit.work.kind), 1);
         }
-        (report, history)
-    }
-
-    /// The report of an aborted run.
-    pub(super) fn broken_off(&self, why: &anyhow::Error) -> Report {
-        let mut report = self.report(&self.calls.recorder.look(History::clone));
-        report.verdict = Verdict::Unknown(format!("{why:#}"));
-        report
+        for (what, at) in &self.faults {
+            report.add(format!("faults: {what}"), 1);
+            let in_flight = in_flight(&history, self.calls.recorder.at(*at));
+            report.add("statements in flight at a fault", in_flight.len());
+        }
+        report.add("results read", history.readings.len());
+        report.add("statements acknowledged", acknowledged(&history).len());
+        report.require("statements acknowledged", self.setup.least);
+        match evidence {
+            Ok(evidence) => {
+                report.add("executions in Spark", executions(&evidence));
+                for violation in judge(&evidence) {
+                    report.broken(violation.to_string());
+                }
+            }
+            Err(error) => report.inconclusive(format!("{error:#}")),
+        }
     }
 
     /// Collects the evidence after the clients have ended.
@@ -173,16 +181,12 @@ impl Load {
             closing::read_again(&calls, &noted, &finals).await?;
         }
         let executions = self.referee.executions().await?;
-        let code = match self.referee.dialect() {
-            Dialect::Stub => |marker: Marker| format!("/* stub: hang */ SELECT {marker}"),
-            Dialect::Spark => |marker: Marker| marker.sleeping(60_000),
-        };
         let session = if self.setup.own_sessions {
             "client-1"
         } else {
             "default"
         };
-        closing::check_all_slots(&api, session, self.setup.slots, code).await?;
+        closing::check_all_slots(&api, session, self.setup.slots, self.referee.dialect()).await?;
         Ok(Evidence {
             history: calls.recorder.look(History::clone),
             finals,
@@ -191,53 +195,6 @@ impl Load {
             slots_whole: Some(Ok(())),
             ..Evidence::default()
         })
-    }
-
-    fn report(&self, history: &History) -> Report {
-        let mut answers = [0; 3];
-        for submit in &history.submits {
-            answers[match submit.answer {
-                Answer::Ok(_) => 0,
-                Answer::Refused(_) => 1,
-                Answer::Unknown(_) => 2,
-            }] += 1;
-        }
-        Report {
-            seed: self.setup.seed,
-            took: self.began.elapsed(),
-            answers,
-            acknowledged: acknowledged(history).len(),
-            executions: 0,
-            readings: history.readings.len(),
-            violations: Vec::new(),
-            verdict: Verdict::Unknown("not judged".to_owned()),
-            kills: self.in_flight(history),
-        }
-    }
-
-    fn in_flight(&self, history: &History) -> Vec<Kill> {
-        let kill = |killed: &Killed| Kill {
-            cause: killed.cause,
-            recovery: killed.recovery,
-            in_flight: in_flight(history, self.calls.recorder.at(killed.at)),
-        };
-        self.kills.iter().map(kill).collect()
-    }
-
-    fn close(&self, report: &mut Report, evidence: &Evidence) {
-        report.violations = judge(evidence);
-        report.executions = executions(evidence);
-        report.readings = evidence.history.readings.len();
-        let (acknowledged, wanted) = (report.acknowledged, self.setup.least);
-        report.verdict = if !report.violations.is_empty() {
-            Verdict::Violated
-        } else if acknowledged < wanted {
-            Verdict::Unknown(format!(
-                "{acknowledged} statements acknowledged, {wanted} wanted"
-            ))
-        } else {
-            Verdict::Pass
-        };
     }
 }
 

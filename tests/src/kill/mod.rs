@@ -8,7 +8,6 @@
 //! - [`client`], [`calls`]: clients that record every call with its response.
 //! - [`lives`]: starts and kills the coordinator.
 //! - [`referee`]: reads what Spark ran, from the stub's ledger or a real Spark's REST API.
-//! - [`report`]: the table.
 //!
 //! [`crate::evidence`] holds the records, [`crate::checkers`] judges them.
 //!
@@ -18,20 +17,16 @@
 pub(crate) mod calls;
 pub(crate) mod client;
 pub(crate) mod closing;
-mod lives;
+pub(crate) mod lives;
 mod load;
 mod once;
-mod plan;
+pub(crate) mod plan;
 mod referee;
-mod report;
-mod run;
 pub(crate) mod targets;
 
 pub use crate::checkers::{Class, Verdict, Violation};
 pub(crate) use load::in_flight;
 pub use load::{Load, Setup};
 pub use once::{RetryingClients, Tally};
-pub use plan::{Cause, POINTS};
+pub use plan::POINTS;
 pub use referee::Referee;
-pub use report::Report;
-pub use run::{Backend, Options, run};

@@ -24,15 +24,13 @@ const MAX_START_MS: u64 = 400;
 
 /// Why a life ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Cause {
+pub(crate) enum Cause {
     /// At a fail point. Holds its index in [`POINTS`].
     Point(usize),
     /// By `kill -9` at a random moment.
     Random,
     /// By `kill -9` at a random moment during the start.
     Starting,
-    /// Not the end of a life, but a fault in a cluster of several nodes.
-    Fault(&'static str),
 }
 
 impl fmt::Display for Cause {
@@ -41,14 +39,13 @@ impl fmt::Display for Cause {
             Self::Point(at) => f.write_str(POINTS.get(*at).map_or("?", |(name, _)| name)),
             Self::Random => f.write_str("kill -9, random"),
             Self::Starting => f.write_str("kill -9, starting"),
-            Self::Fault(what) => f.write_str(what),
         }
     }
 }
 
 /// Planned end of a life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Death {
+pub(crate) enum Death {
     /// At a fail point, after this number of passes.
     At { point: usize, passes: u64 },
     /// By `kill -9`, this time after the coordinator was ready.
@@ -59,7 +56,7 @@ pub(super) enum Death {
 
 impl Death {
     /// Value of the environment variable `FAILPOINTS`.
-    pub(super) fn failpoints(self) -> Option<String> {
+    pub(crate) fn failpoints(self) -> Option<String> {
         match self {
             Self::At { point, passes } => {
                 let (name, _) = POINTS.get(point)?;
@@ -77,7 +74,7 @@ impl Death {
 
 /// Plans `kills` deaths in random order: at least `per_point` at each fail point, the rest at
 /// random moments.
-pub(super) fn deaths(kills: usize, per_point: usize, dice: &mut Dice) -> Vec<Death> {
+pub(crate) fn deaths(kills: usize, per_point: usize, dice: &mut Dice) -> Vec<Death> {
     let mut deaths = Vec::new();
     for (point, (_, max_passes)) in POINTS.iter().enumerate() {
         for _ in 0..per_point {

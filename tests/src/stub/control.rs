@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `GET /ledger` | every execution |
 //! | `GET /ledger/operations/{id}` | the executions of one operation |
-//! | `GET /ledger/counts` | executions by statement, and operations that ran more than once |
 //! | `GET /ledger/speakers` | the nodes that called for each session, in order |
 //! | `GET /state` | incarnation, open sessions, settings, network mode |
 //! | `PATCH /settings` | changes the settings named in the body |
@@ -48,7 +47,6 @@ pub async fn serve(stub: &StubSpark, listener: TcpListener) -> io::Result<()> {
     let router = Router::new()
         .route("/ledger", get(ledger))
         .route("/ledger/operations/{id}", get(operation))
-        .route("/ledger/counts", get(counts))
         .route("/ledger/speakers", get(speakers))
         .route("/state", get(state))
         .route("/settings", patch(settings))
@@ -71,24 +69,6 @@ async fn operation(
     Json(shared.with(|engine, now| {
         let ledger = engine.ledger(now);
         ledger.of_operation(&id).into_iter().cloned().collect()
-    }))
-}
-
-async fn counts(State(shared): State<Arc<Shared>>) -> Json<Value> {
-    Json(shared.with(|engine, now| {
-        let ledger = engine.ledger(now);
-        let codes: Vec<_> = ledger
-            .counts_by_code()
-            .iter()
-            .map(|(code, count)| json!({"code": code.as_ref(), "count": count}))
-            .collect();
-        let repeated: Vec<_> = ledger
-            .repeated_operations()
-            .into_iter()
-            .map(|(id, count)| json!({"operation_id": id, "count": count}))
-            .collect();
-        let executions = ledger.executions().len();
-        json!({"executions": executions, "codes": codes, "repeated_operations": repeated})
     }))
 }
 

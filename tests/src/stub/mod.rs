@@ -13,6 +13,8 @@
 //! **Invariant:** all of Spark's rules are in [`engine`], which has no socket, clock or random
 //! source. The server only transports messages.
 
+// It has no unit tests, and takes long to compile.
+#[cfg(not(test))]
 pub mod conformance;
 pub mod control;
 pub mod engine;
@@ -29,5 +31,3 @@ mod service;
 mod shared;
 mod status;
 mod streaming;
-#[cfg(test)]
-mod tests;

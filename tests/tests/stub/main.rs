@@ -16,6 +16,7 @@ mod process;
 mod readers;
 mod recovery;
 mod security;
+mod server;
 mod spark_conformance;
 mod sql;
 mod telemetry;

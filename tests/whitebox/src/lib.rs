@@ -10,7 +10,7 @@ pub mod sandbox;
 #[cfg(test)]
 mod tests {
     #[test]
-    fn libra_kill_uses_the_products_failpoints() {
+    fn the_scenario_kill_uses_the_products_failpoints() {
         for (name, _) in libra_tests::kill::POINTS {
             assert!(
                 libra_actors::failpoint::NAMES.contains(name),

@@ -14,11 +14,11 @@ const RESTARTED_VARIABLE: &str = "LIBRA_CHAOS_INSIDE";
 const REQUIRED_TOOLS: [&str; 5] = ["unshare", "nsenter", "ip", "nft", "mount"];
 
 /// Decides where the nodes will run. If that is in namespaces, replaces this program with a copy in
-/// its own namespaces and does not return. Call it before any thread is started.
+/// its own namespaces and does not return. Call it before any process is started.
 ///
 /// # Errors
 /// If the program cannot be restarted.
-pub(in super::super) fn enter(loopback: Option<&str>) -> Result<Place> {
+pub(in super::super) fn enter(loopback: Option<&str>, seed: u64) -> Result<Place> {
     if let Some(why) = loopback {
         return Ok(Place::Loopback(why.to_owned()));
     }
@@ -42,6 +42,7 @@ pub(in super::super) fn enter(loopback: Option<&str>) -> Result<Place> {
         .arg(me)
         .args(std::env::args_os().skip(1))
         .env(RESTARTED_VARIABLE, "1")
+        .env("LIBRA_TEST_SEED", seed.to_string())
         .exec();
     bail!("unshare: {error}")
 }

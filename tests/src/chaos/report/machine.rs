@@ -5,25 +5,25 @@ use serde::Serialize;
 /// The machine, the build and the date.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Machine {
+pub(in super::super) struct Machine {
     /// Processors.
-    pub cpus: usize,
+    pub(super) cpus: usize,
     /// Model of the first processor.
-    pub cpu: String,
+    pub(super) cpu: String,
     /// Memory, MB.
-    pub memory: u64,
+    pub(super) memory: u64,
     /// The kernel.
-    pub kernel: String,
+    pub(super) kernel: String,
     /// Load average of the last minute when the run began.
-    pub load: String,
+    pub(super) load: String,
     /// `debug` or `release`.
-    pub build: &'static str,
+    pub(super) build: &'static str,
     /// When the run began, UTC.
-    pub day: String,
+    pub(super) day: String,
     /// Where the nodes ran.
-    pub place: String,
+    pub(super) place: String,
     /// The Spark server behind the nodes.
-    pub spark: String,
+    pub(super) spark: String,
 }
 
 impl Machine {

@@ -91,35 +91,17 @@ pub struct Row {
 /// Results of a whole run.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Report {
+pub(super) struct Table {
     /// The machine that the run used.
-    pub machine: Machine,
+    pub(super) machine: Machine,
     /// Nodes of the cluster.
-    pub nodes: u64,
+    pub(super) nodes: u64,
     /// Command that repeats the run.
-    pub command: String,
+    pub(super) command: String,
     /// One row for each fault.
-    pub rows: Vec<Row>,
+    pub(super) rows: Vec<Row>,
     /// Faults that were not injected, with the reasons.
-    pub not_run: BTreeMap<String, String>,
-}
-
-impl Report {
-    /// The verdict over all rows. Faults that were not run do not count.
-    #[must_use]
-    pub fn verdict(&self) -> Verdict {
-        let rows = self.rows.iter().map(|row| &row.verdict);
-        if self.rows.is_empty() {
-            return Verdict::Unknown("nothing was run".to_owned());
-        }
-        rows.fold(Verdict::Pass, Verdict::and)
-    }
-
-    /// Whether all time limits were met.
-    #[must_use]
-    pub fn in_time(&self) -> bool {
-        self.rows.iter().all(|row| row.in_time != Some(false))
-    }
+    pub(super) not_run: BTreeMap<String, String>,
 }
 
 impl Row {

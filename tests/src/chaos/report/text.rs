@@ -2,13 +2,13 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::{Report, Row};
+use super::{Row, Table};
 use crate::checkers::Verdict;
 
 /// Maximum number of violations printed for each row.
 const MAX_PRINTED_VIOLATIONS: usize = 20;
 
-impl Display for Report {
+impl Display for Table {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let on = &self.machine;
         writeln!(f, "# What survives, and how long it takes\n")?;
@@ -41,7 +41,7 @@ impl Display for Report {
         for row in &self.rows {
             violations(row, f)?;
         }
-        writeln!(f, "\nVerdict: {}.", self.verdict())
+        Ok(())
     }
 }
 
@@ -119,8 +119,7 @@ fn violations(row: &Row, f: &mut Formatter<'_>) -> fmt::Result {
         )?;
     }
     for violation in all.take(MAX_PRINTED_VIOLATIONS) {
-        let job = violation.job.as_deref().unwrap_or("-");
-        writeln!(f, "- {} {job}: {}", violation.class, violation.text)?;
+        writeln!(f, "- {violation}")?;
     }
     Ok(())
 }

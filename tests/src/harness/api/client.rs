@@ -318,6 +318,18 @@ impl Api {
         self.get(&format!("sessions/{id}")).await?.json(&[200])
     }
 
+    /// Closes the sessions of the first page.
+    ///
+    /// # Errors
+    /// If the coordinator refuses that.
+    pub async fn close_sessions(&self) -> Result<()> {
+        for session in self.sessions().await?.sessions {
+            let request = self.request(Method::DELETE, &format!("sessions/{}", session.session_id));
+            self.send(request).await?.expect(&[204])?;
+        }
+        Ok(())
+    }
+
     /// The first page of sessions.
     ///
     /// # Errors

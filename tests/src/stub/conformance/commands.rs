@@ -19,20 +19,11 @@ const CANCELED: &str = "OPERATION_CANCELED";
 /// Time limit for a statement to start running or write its rows.
 const SEEN_WITHIN: Duration = Duration::from_secs(60);
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new(
-        "a command that runs reports progress, its schema comes when it has run",
-        |t| Box::pin(schema_at_the_end(t)),
-    ),
-    Scenario::new(
-        "a command interrupted as it runs ends at once and writes nothing",
-        |t| Box::pin(interrupted_as_it_runs(t)),
-    ),
-    Scenario::new(
-        "what is committed stays, though the interrupt comes before the first response",
-        |t| Box::pin(interrupted_after_its_commit(t)),
-    ),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    schema_at_the_end: "a command that runs reports progress, its schema comes when it has run",
+    interrupted_as_it_runs: "a command interrupted as it runs ends at once and writes nothing",
+    interrupted_after_its_commit: "what is committed stays, though the interrupt comes before the first response",
+};
 
 /// A table of one scenario, with the columns of [`Marker::sleeping`].
 struct Table {

@@ -6,19 +6,11 @@ use tonic::Code;
 use super::reading::{Failure, Read};
 use super::{Scenario, Target};
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new(
-        "an error has its class, SQLSTATE and message in the status",
-        |t| Box::pin(in_the_status(t)),
-    ),
-    Scenario::new("FetchErrorDetails gives an error in full, once", |t| {
-        Box::pin(in_full(t))
-    }),
-    Scenario::new(
-        "a long error loses its class in the status, not in full",
-        |t| Box::pin(too_long(t)),
-    ),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    in_the_status: "an error has its class, SQLSTATE and message in the status",
+    in_full: "FetchErrorDetails gives an error in full, once",
+    too_long: "a long error loses its class in the status, not in full",
+};
 
 fn failure(read: Read) -> Result<Failure> {
     read.failure.context("no error")

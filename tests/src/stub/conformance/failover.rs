@@ -21,56 +21,22 @@ const EXISTS: &str = "INVALID_HANDLE.OPERATION_ALREADY_EXISTS";
 const ORPHANED: &str = "SPARK_CONNECT_ILLEGAL_STATE.EXECUTION_STATE_OPERATION_ORPHANED";
 const NOT_FOUND: &str = "INVALID_HANDLE.OPERATION_NOT_FOUND";
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new("an operation outlives the channel that sent it", |t| {
-        Box::pin(channel_dies(t))
-    }),
-    Scenario::new("the newer reader wins, the older is disconnected", |t| {
-        Box::pin(two_readers(t))
-    }),
-    Scenario::new(
-        "the same id and plan again is a reattach, nothing runs twice",
-        |t| Box::pin(same_plan(t)),
-    ),
-    Scenario::new(
-        "eight at once: one stream and one execution, or the operation is lost, never run twice",
-        |t| Box::pin(eight_at_once(t)),
-    ),
-    Scenario::new("the same id with another plan is refused", |t| {
-        Box::pin(other_plan(t))
-    }),
-    Scenario::new(
-        "a released id is abandoned for ExecutePlan, not found for reattach",
-        |t| Box::pin(released(t)),
-    ),
-    Scenario::new("an id that never arrived is not found", |t| {
-        Box::pin(never_arrived(t))
-    }),
-    Scenario::new(
-        "releasing what runs cancels it and cuts its reader off",
-        |t| Box::pin(released_running(t)),
-    ),
-    Scenario::new(
-        "an interrupt cancels what runs; what ended is left alone",
-        |t| Box::pin(interrupted(t)),
-    ),
-    Scenario::new("a tag, or all, can be interrupted", |t| {
-        Box::pin(by_tag_and_all(t))
-    }),
-    Scenario::new("an interrupt before its operation leaves no mark", |t| {
-        Box::pin(interrupt_before_arrival(t))
-    }),
-    Scenario::new("a poisoned id never runs", |t| Box::pin(poisoned(t))),
-    Scenario::new(
-        "GetStatus: running, terminating until released, then how it ended",
-        |t| Box::pin(status(t)),
-    ),
-    Scenario::new(
-        "another driver: SESSION_CHANGED where a session is made, else not found",
-        |t| Box::pin(restarted(t)),
-    )
-    .needing(super::Needs::Restart),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    channel_dies: "an operation outlives the channel that sent it",
+    two_readers: "the newer reader wins, the older is disconnected",
+    same_plan: "the same id and plan again is a reattach, nothing runs twice",
+    eight_at_once: "eight at once: one stream and one execution, or the operation is lost, never run twice",
+    other_plan: "the same id with another plan is refused",
+    released: "a released id is abandoned for ExecutePlan, not found for reattach",
+    never_arrived: "an id that never arrived is not found",
+    released_running: "releasing what runs cancels it and cuts its reader off",
+    interrupted: "an interrupt cancels what runs; what ended is left alone",
+    by_tag_and_all: "a tag, or all, can be interrupted",
+    interrupt_before_arrival: "an interrupt before its operation leaves no mark",
+    poisoned: "a poisoned id never runs",
+    status: "GetStatus: running, terminating until released, then how it ended",
+    restarted needs Restart: "another driver: SESSION_CHANGED where a session is made, else not found",
+};
 
 /// Waits for one of these states. Spark sets it when the statement's thread has ended, a little
 /// after the response to the call that ended it.

@@ -9,11 +9,24 @@
 //!
 //! **Invariant:** scenarios use the network protocol only, never the internals of a server.
 
+/// A table of scenarios. Each row has the function, what it needs if that is more than nothing, and the fact.
+macro_rules! scenarios {
+    ($($play:ident $(needs $needs:ident)?: $name:literal,)*) => {
+        &[$(Scenario {
+            name: $name,
+            needs: scenarios!(@needs $($needs)?),
+            play: |target| Box::pin($play(target)),
+        }),*]
+    };
+    (@needs) => { super::Needs::Nothing };
+    (@needs $needs:ident) => { super::Needs::$needs };
+}
+
 mod commands;
 mod errors;
 mod failover;
-pub(in crate::stub) mod probe;
-pub(in crate::stub) mod reading;
+pub mod probe;
+pub mod reading;
 mod replay;
 mod sessions;
 mod statements;
@@ -61,21 +74,6 @@ pub struct Scenario {
     /// Requirement on the server.
     pub needs: Needs,
     play: Play,
-}
-
-impl Scenario {
-    const fn new(name: &'static str, play: Play) -> Self {
-        Self {
-            name,
-            needs: Needs::Nothing,
-            play,
-        }
-    }
-
-    const fn needing(mut self, needs: Needs) -> Self {
-        self.needs = needs;
-        self
-    }
 }
 
 /// All scenarios.

@@ -16,23 +16,23 @@ const MAX_MESSAGE_BYTES: usize = 128 << 20;
 const MAX_HEADER_BYTES: u32 = 256 << 10;
 
 /// A new id, for sessions and operations.
-pub(in crate::stub) fn new_id() -> String {
+pub fn new_id() -> String {
     uuid::Uuid::new_v4().to_string()
 }
 
 /// A session over a channel.
 #[derive(Debug, Clone)]
-pub(in crate::stub) struct Probe {
+pub struct Probe {
     client: SparkConnectServiceClient<Channel>,
-    pub(in crate::stub) user: String,
-    pub(in crate::stub) session: String,
+    pub user: String,
+    pub session: String,
     /// Sent as `client_observed_server_side_session_id`, if set.
-    pub(in crate::stub) observed: Option<String>,
+    pub observed: Option<String>,
 }
 
 impl Probe {
     /// A new session over a new channel, to an endpoint `http://host:port`.
-    pub(in crate::stub) async fn at(endpoint: &str) -> Result<Self> {
+    pub async fn at(endpoint: &str) -> Result<Self> {
         Ok(Self {
             client: connect(endpoint).await?,
             user: USER.into(),
@@ -42,7 +42,7 @@ impl Probe {
     }
 
     /// The same session over another channel, to an endpoint `http://host:port`.
-    pub(in crate::stub) async fn elsewhere(&self, endpoint: &str) -> Result<Self> {
+    pub async fn elsewhere(&self, endpoint: &str) -> Result<Self> {
         Ok(Self {
             client: connect(endpoint).await?,
             ..self.clone()
@@ -50,7 +50,7 @@ impl Probe {
     }
 
     /// The same session, with this observed server-side session id.
-    pub(in crate::stub) fn observing(&self, observed: &str) -> Self {
+    pub fn observing(&self, observed: &str) -> Self {
         Self {
             observed: Some(observed.to_owned()),
             ..self.clone()
@@ -65,11 +65,11 @@ impl Probe {
     }
 
     /// `ExecutePlan`, reattachable.
-    pub(in crate::stub) async fn execute(&self, operation: &str, sql: &str) -> Reading {
+    pub async fn execute(&self, operation: &str, sql: &str) -> Reading {
         self.execute_with(operation, sql, true, &[]).await
     }
 
-    pub(in crate::stub) async fn execute_with(
+    pub async fn execute_with(
         &self,
         operation: &str,
         sql: &str,
@@ -102,7 +102,7 @@ impl Probe {
     }
 
     /// Runs a statement to its end and releases it. Reattaches whenever the stream is cut.
-    pub(in crate::stub) async fn run(&self, sql: &str) -> Result<Read> {
+    pub async fn run(&self, sql: &str) -> Result<Read> {
         let operation = new_id();
         let mut read = self.execute(&operation, sql).await.rest().await;
         while read.failure.is_none() && !read.is_complete() {
@@ -120,7 +120,7 @@ impl Probe {
         Ok(read)
     }
 
-    pub(in crate::stub) async fn reattach(&self, operation: &str, last: Option<&str>) -> Reading {
+    pub async fn reattach(&self, operation: &str, last: Option<&str>) -> Reading {
         let request = spark::ReattachExecuteRequest {
             session_id: self.session.clone(),
             client_observed_server_side_session_id: self.observed.clone(),
@@ -132,17 +132,13 @@ impl Probe {
         Reading::new(self.client.clone().reattach_execute(request).await)
     }
 
-    pub(in crate::stub) async fn release(&self, operation: &str) -> Result<bool, Failure> {
+    pub async fn release(&self, operation: &str) -> Result<bool, Failure> {
         use spark::release_execute_request::{Release, ReleaseAll};
         self.send_release(operation, Release::ReleaseAll(ReleaseAll {}))
             .await
     }
 
-    pub(in crate::stub) async fn release_until(
-        &self,
-        operation: &str,
-        response_id: &str,
-    ) -> Result<bool, Failure> {
+    pub async fn release_until(&self, operation: &str, response_id: &str) -> Result<bool, Failure> {
         use spark::release_execute_request::{Release, ReleaseUntil};
         let until = ReleaseUntil {
             response_id: response_id.to_owned(),
@@ -169,20 +165,20 @@ impl Probe {
     }
 
     /// `Interrupt` of one operation. Returns the ids of the interrupted operations.
-    pub(in crate::stub) async fn interrupt(&self, operation: &str) -> Result<Vec<String>, Failure> {
+    pub async fn interrupt(&self, operation: &str) -> Result<Vec<String>, Failure> {
         use spark::interrupt_request::{Interrupt, InterruptType};
         let named = Interrupt::OperationId(operation.to_owned());
         self.send_interrupt(InterruptType::OperationId, Some(named))
             .await
     }
 
-    pub(in crate::stub) async fn interrupt_tag(&self, tag: &str) -> Result<Vec<String>, Failure> {
+    pub async fn interrupt_tag(&self, tag: &str) -> Result<Vec<String>, Failure> {
         use spark::interrupt_request::{Interrupt, InterruptType};
         let named = Interrupt::OperationTag(tag.to_owned());
         self.send_interrupt(InterruptType::Tag, Some(named)).await
     }
 
-    pub(in crate::stub) async fn interrupt_all(&self) -> Result<Vec<String>, Failure> {
+    pub async fn interrupt_all(&self) -> Result<Vec<String>, Failure> {
         self.send_interrupt(spark::interrupt_request::InterruptType::All, None)
             .await
     }
@@ -205,10 +201,7 @@ impl Probe {
     }
 
     /// `GetStatus`. Returns the server-side session id and the operation's state.
-    pub(in crate::stub) async fn status(
-        &self,
-        operation: &str,
-    ) -> Result<(String, OperationState), Failure> {
+    pub async fn status(&self, operation: &str) -> Result<(String, OperationState), Failure> {
         let request = spark::GetStatusRequest {
             session_id: self.session.clone(),
             user_context: self.user(),
@@ -227,12 +220,12 @@ impl Probe {
     }
 
     /// The operation's state.
-    pub(in crate::stub) async fn state(&self, operation: &str) -> Result<OperationState, Failure> {
+    pub async fn state(&self, operation: &str) -> Result<OperationState, Failure> {
         self.status(operation).await.map(|(_, state)| state)
     }
 
     /// `Config`. Returns the server-side session id and the key-value pairs.
-    pub(in crate::stub) async fn config(
+    pub async fn config(
         &self,
         operation: OpType,
     ) -> Result<(String, Vec<(String, Option<String>)>), Failure> {
@@ -254,7 +247,7 @@ impl Probe {
         Ok((response.server_side_session_id, pairs))
     }
 
-    pub(in crate::stub) async fn set(&self, key: &str, value: &str) -> Result<(), Failure> {
+    pub async fn set(&self, key: &str, value: &str) -> Result<(), Failure> {
         let pair = spark::KeyValue {
             key: key.to_owned(),
             value: Some(value.to_owned()),
@@ -267,7 +260,7 @@ impl Probe {
     }
 
     /// `Config.GetOption` of one key.
-    pub(in crate::stub) async fn get(&self, key: &str) -> Result<Option<String>, Failure> {
+    pub async fn get(&self, key: &str) -> Result<Option<String>, Failure> {
         let request = spark::config_request::GetOption {
             keys: vec![key.to_owned()],
         };
@@ -276,7 +269,7 @@ impl Probe {
     }
 
     /// `AnalyzePlan(spark_version)`. Returns the server-side session id and the version.
-    pub(in crate::stub) async fn spark_version(&self) -> Result<(String, String), Failure> {
+    pub async fn spark_version(&self) -> Result<(String, String), Failure> {
         let request = spark::AnalyzePlanRequest {
             session_id: self.session.clone(),
             client_observed_server_side_session_id: self.observed.clone(),
@@ -301,11 +294,11 @@ impl Probe {
     }
 
     /// The server-side id of the session. Creates the session if necessary.
-    pub(in crate::stub) async fn server_id(&self) -> Result<String, Failure> {
+    pub async fn server_id(&self) -> Result<String, Failure> {
         self.spark_version().await.map(|(server_id, _)| server_id)
     }
 
-    pub(in crate::stub) async fn error_details(
+    pub async fn error_details(
         &self,
         error_id: &str,
     ) -> Result<spark::FetchErrorDetailsResponse, Failure> {
@@ -321,7 +314,7 @@ impl Probe {
     }
 
     /// `ReleaseSession`. Returns the server-side id of the session.
-    pub(in crate::stub) async fn close(&self, allow_reconnect: bool) -> Result<String, Failure> {
+    pub async fn close(&self, allow_reconnect: bool) -> Result<String, Failure> {
         let request = spark::ReleaseSessionRequest {
             session_id: self.session.clone(),
             user_context: self.user(),

@@ -8,12 +8,12 @@ use tonic_types::StatusExt;
 
 /// Why a call failed.
 #[derive(Debug, Clone)]
-pub(in crate::stub) struct Failure {
-    pub(in crate::stub) code: Code,
-    pub(in crate::stub) message: String,
+pub struct Failure {
+    pub code: Code,
+    pub message: String,
     /// Spark's error class, from the details, or from the message if the details were too long.
-    pub(in crate::stub) class: String,
-    pub(in crate::stub) metadata: std::collections::HashMap<String, String>,
+    pub class: String,
+    pub metadata: std::collections::HashMap<String, String>,
 }
 
 impl From<Status> for Failure {
@@ -42,24 +42,24 @@ impl From<Status> for Failure {
 
 /// The responses of a stream that was read to its end.
 #[derive(Debug, Clone)]
-pub(in crate::stub) struct Read {
-    pub(in crate::stub) responses: Vec<spark::ExecutePlanResponse>,
-    pub(in crate::stub) failure: Option<Failure>,
+pub struct Read {
+    pub responses: Vec<spark::ExecutePlanResponse>,
+    pub failure: Option<Failure>,
 }
 
 impl Read {
     /// Whether it ended with `result_complete` and no error.
-    pub(in crate::stub) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         let last = self.responses.last().and_then(|r| r.response_type.as_ref());
         self.failure.is_none() && matches!(last, Some(ResponseType::ResultComplete(_)))
     }
 
     /// Spark's error class. Empty if there was no error.
-    pub(in crate::stub) fn class(&self) -> &str {
+    pub fn class(&self) -> &str {
         self.failure.as_ref().map_or("", |failure| &failure.class)
     }
 
-    pub(in crate::stub) fn ids(&self) -> Vec<&str> {
+    pub fn ids(&self) -> Vec<&str> {
         self.responses
             .iter()
             .map(|response| response.response_id.as_str())
@@ -67,9 +67,7 @@ impl Read {
     }
 
     /// The batches, with their indexes among the responses.
-    pub(in crate::stub) fn batches(
-        &self,
-    ) -> Vec<(usize, &spark::execute_plan_response::ArrowBatch)> {
+    pub fn batches(&self) -> Vec<(usize, &spark::execute_plan_response::ArrowBatch)> {
         self.responses
             .iter()
             .enumerate()
@@ -80,14 +78,14 @@ impl Read {
             .collect()
     }
 
-    pub(in crate::stub) fn rows(&self) -> i64 {
+    pub fn rows(&self) -> i64 {
         self.batches()
             .iter()
             .map(|(_, batch)| batch.row_count)
             .sum()
     }
 
-    pub(in crate::stub) fn progress_reports(&self) -> usize {
+    pub fn progress_reports(&self) -> usize {
         self.responses
             .iter()
             .filter(|r| matches!(r.response_type, Some(ResponseType::ExecutionProgress(_))))
@@ -97,7 +95,7 @@ impl Read {
 
 /// A stream being read.
 #[derive(Debug)]
-pub(in crate::stub) struct Reading {
+pub struct Reading {
     stream: Option<Streaming<spark::ExecutePlanResponse>>,
     read: Read,
 }
@@ -120,7 +118,7 @@ impl Reading {
     }
 
     /// Reads one more response and returns its id. `None` at the end.
-    pub(in crate::stub) async fn next(&mut self) -> Option<String> {
+    pub async fn next(&mut self) -> Option<String> {
         let stream = self.stream.as_mut()?;
         match stream.message().await {
             Ok(Some(response)) => {
@@ -141,13 +139,13 @@ impl Reading {
     }
 
     /// Reads one more response, which must be there.
-    pub(in crate::stub) async fn first(&mut self) -> Result<String> {
+    pub async fn first(&mut self) -> Result<String> {
         let id = self.next().await;
         id.with_context(|| format!("no response: {:?}", self.read.failure))
     }
 
     /// Reads to the end.
-    pub(in crate::stub) async fn rest(mut self) -> Read {
+    pub async fn rest(mut self) -> Read {
         while self.next().await.is_some() {}
         self.read
     }
@@ -162,10 +160,7 @@ impl std::fmt::Display for Failure {
 impl std::error::Error for Failure {}
 
 /// Checks that a call failed with this error class.
-pub(in crate::stub) fn refused<T: std::fmt::Debug>(
-    result: Result<T, Failure>,
-    class: &str,
-) -> Result<()> {
+pub fn refused<T: std::fmt::Debug>(result: Result<T, Failure>, class: &str) -> Result<()> {
     match result {
         Err(failure) => {
             ensure!(failure.class == class, "{failure} instead of {class}");
@@ -177,7 +172,7 @@ pub(in crate::stub) fn refused<T: std::fmt::Debug>(
 }
 
 /// Checks that a stream failed with this error class.
-pub(in crate::stub) fn failed(read: &Read, class: &str) -> Result<()> {
+pub fn failed(read: &Read, class: &str) -> Result<()> {
     ensure!(
         read.class() == class,
         "{:?} instead of {class}",
@@ -188,7 +183,7 @@ pub(in crate::stub) fn failed(read: &Read, class: &str) -> Result<()> {
 
 /// Checks that a stream failed with one of two error classes, because a race in Spark decides
 /// which.
-pub(in crate::stub) fn failed_either(read: &Read, classes: [&str; 2]) -> Result<()> {
+pub fn failed_either(read: &Read, classes: [&str; 2]) -> Result<()> {
     ensure!(
         classes.contains(&read.class()),
         "{:?} instead of {classes:?}",

@@ -12,41 +12,17 @@ const LARGE: &str = "SELECT id, repeat('x', 1000) AS v FROM range(0, 37000, 1, 4
 const GONE: &str = "INVALID_CURSOR.POSITION_NOT_AVAILABLE";
 const UNKNOWN: &str = "INVALID_CURSOR.POSITION_NOT_FOUND";
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new(
-        "reattach without a position gives the same responses again",
-        |t| Box::pin(from_the_start(t)),
-    ),
-    Scenario::new("reattach after a response goes on behind it", |t| {
-        Box::pin(after_a_response(t))
-    }),
-    Scenario::new(
-        "reattach after the last response ends at once, without result_complete",
-        |t| Box::pin(after_the_last(t)),
-    ),
-    Scenario::new("a position that never was is not found", |t| {
-        Box::pin(unknown_position(t))
-    }),
-    Scenario::new(
-        "37 MB read once: gone from the start, there from each late batch",
-        |t| Box::pin(retry_buffer(t)),
-    ),
-    Scenario::new("responses not yet read stay, however many they are", |t| {
-        Box::pin(unread_stays(t))
-    }),
-    Scenario::new(
-        "release_until lets go of what is before, not of what is behind",
-        |t| Box::pin(release_until(t)),
-    ),
-    Scenario::new(
-        "an operation released to its last response is an empty stream",
-        |t| Box::pin(released_to_the_end(t)),
-    ),
-    Scenario::new(
-        "a failed operation fails again for whoever reattaches",
-        |t| Box::pin(failure_again(t)),
-    ),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    from_the_start: "reattach without a position gives the same responses again",
+    after_a_response: "reattach after a response goes on behind it",
+    after_the_last: "reattach after the last response ends at once, without result_complete",
+    unknown_position: "a position that never was is not found",
+    retry_buffer: "37 MB read once: gone from the start, there from each late batch",
+    unread_stays: "responses not yet read stay, however many they are",
+    release_until: "release_until lets go of what is before, not of what is behind",
+    released_to_the_end: "an operation released to its last response is an empty stream",
+    failure_again: "a failed operation fails again for whoever reattaches",
+};
 
 fn ids(read: &Read) -> Vec<String> {
     read.ids().into_iter().map(str::to_owned).collect()

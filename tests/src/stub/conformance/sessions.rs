@@ -8,37 +8,17 @@ use super::reading::{failed, failed_either, refused};
 use super::{Scenario, Target, UNTIL_STOPPED};
 use crate::harness::Marker;
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new("a session is made by the first call that names it", |t| {
-        Box::pin(made_by_first_call(t))
-    }),
-    Scenario::new(
-        "another user's session of the same id is another session",
-        |t| Box::pin(user_is_part_of_the_key(t)),
-    ),
-    Scenario::new("any channel may speak for a session", |t| {
-        Box::pin(any_channel(t))
-    }),
-    Scenario::new("a wrong observed id is refused with SESSION_CHANGED", |t| {
-        Box::pin(wrong_observed_id(t))
-    }),
-    Scenario::new(
-        "a wrong observed id makes an unknown session, then is refused",
-        |t| Box::pin(wrong_observed_id_makes_session(t)),
-    ),
-    Scenario::new("reattach, release and status do not make a session", |t| {
-        Box::pin(not_made_by_all(t))
-    }),
-    Scenario::new(
-        "a released session is closed for good, and what ran in it is cut off",
-        |t| Box::pin(closed_for_good(t)),
-    ),
-    Scenario::new(
-        "a session released with allow_reconnect can be made anew",
-        |t| Box::pin(reconnect(t)),
-    ),
-    Scenario::new("an id that is no UUID is refused", |t| Box::pin(no_uuid(t))),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    made_by_first_call: "a session is made by the first call that names it",
+    user_is_part_of_the_key: "another user's session of the same id is another session",
+    any_channel: "any channel may speak for a session",
+    wrong_observed_id: "a wrong observed id is refused with SESSION_CHANGED",
+    wrong_observed_id_makes_session: "a wrong observed id makes an unknown session, then is refused",
+    not_made_by_all: "reattach, release and status do not make a session",
+    closed_for_good: "a released session is closed for good, and what ran in it is cut off",
+    reconnect: "a session released with allow_reconnect can be made anew",
+    no_uuid: "an id that is no UUID is refused",
+};
 
 async fn made_by_first_call(target: &Target) -> Result<()> {
     let probe = target.probe().await?;

@@ -17,42 +17,18 @@ use crate::harness::{Marker, until_some};
 /// Time limit for an ended operation to be removed.
 const GONE_WITHIN: Duration = Duration::from_secs(20);
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new(
-        "a query answers schema, batches, the end, each with its own id",
-        |t| Box::pin(query(t)),
-    ),
-    Scenario::new(
-        "every batch is an Arrow IPC stream of its own, offsets without a gap",
-        |t| Box::pin(batches(t)),
-    ),
-    Scenario::new("a command answers one empty batch without columns", |t| {
-        Box::pin(command(t))
-    }),
-    Scenario::new("an empty result is one empty batch with columns", |t| {
-        Box::pin(empty_result(t))
-    }),
-    Scenario::new(
-        "one statement at a time, a semicolon behind it, comments around it",
-        |t| Box::pin(text(t)),
-    ),
-    Scenario::new("SET and Config speak of the same session", |t| {
-        Box::pin(set(t))
-    }),
-    Scenario::new("what belongs to the application cannot be set", |t| {
-        Box::pin(not_modifiable(t))
-    }),
-    Scenario::new("a waiting reader gets progress every two seconds", |t| {
-        Box::pin(progress(t))
-    }),
-    Scenario::new(
-        "without reattach_options there is no result_complete and no way back",
-        |t| Box::pin(not_reattachable(t)),
-    ),
-    Scenario::new("statements of one session run side by side", |t| {
-        Box::pin(side_by_side(t))
-    }),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    query: "a query answers schema, batches, the end, each with its own id",
+    batches: "every batch is an Arrow IPC stream of its own, offsets without a gap",
+    command: "a command answers one empty batch without columns",
+    empty_result: "an empty result is one empty batch with columns",
+    text: "one statement at a time, a semicolon behind it, comments around it",
+    set: "SET and Config speak of the same session",
+    not_modifiable: "what belongs to the application cannot be set",
+    progress: "a waiting reader gets progress every two seconds",
+    not_reattachable: "without reattach_options there is no result_complete and no way back",
+    side_by_side: "statements of one session run side by side",
+};
 
 fn schema(read: &Read) -> Result<Vec<spark::data_type::StructField>> {
     let schemas: Vec<_> = read

@@ -94,7 +94,7 @@ impl Target {
     }
 
     /// A new session over a new channel.
-    pub(in crate::stub) async fn probe(&self) -> Result<Probe> {
+    pub(super) async fn probe(&self) -> Result<Probe> {
         Probe::at(&self.endpoint).await
     }
 

@@ -7,36 +7,19 @@ use libra_proto::spark::get_status_response::operation_status::OperationState as
 
 use super::probe::{Probe, new_id};
 use super::reading::{Read, failed, refused};
-use super::{Needs, Scenario, Target};
+use super::{Scenario, Target};
 use crate::harness::{Marker, until};
 
 /// Longer than any limit of [`super::SHORT_CONFS`] with its maintenance interval.
 const OVER: Duration = Duration::from_secs(30);
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario::new(
-        "a stream that lasts too long ends well without result_complete",
-        |t| Box::pin(cut_by_time(t)),
-    )
-    .needing(Needs::ShortTimeouts),
-    Scenario::new(
-        "a stream that grew too large ends well without result_complete",
-        |t| Box::pin(cut_by_size(t)),
-    )
-    .needing(Needs::ShortTimeouts),
-    Scenario::new(
-        "an operation that nobody reads is cancelled and abandoned",
-        |t| Box::pin(detached(t)),
-    )
-    .needing(Needs::ShortTimeouts),
-    Scenario::new(
-        "a client that left counts as attached until its stream's time is over",
-        |t| Box::pin(left(t)),
-    )
-    .needing(Needs::ShortTimeouts),
-    Scenario::new("an idle session is closed for good", |t| Box::pin(idle(t)))
-        .needing(Needs::ShortTimeouts),
-];
+pub(super) const SCENARIOS: &[Scenario] = scenarios! {
+    cut_by_time needs ShortTimeouts: "a stream that lasts too long ends well without result_complete",
+    cut_by_size needs ShortTimeouts: "a stream that grew too large ends well without result_complete",
+    detached needs ShortTimeouts: "an operation that nobody reads is cancelled and abandoned",
+    left needs ShortTimeouts: "a client that left counts as attached until its stream's time is over",
+    idle needs ShortTimeouts: "an idle session is closed for good",
+};
 
 /// Reads an operation to its end, with as many streams as necessary. None of them may fail.
 async fn streams(probe: &Probe, operation: &str, sql: &str) -> Result<Vec<(Read, Duration)>> {

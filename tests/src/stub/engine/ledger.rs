@@ -107,12 +107,6 @@ impl Ledger {
             .collect()
     }
 
-    /// Number of executions of each statement.
-    #[must_use]
-    pub fn counts_by_code(&self) -> &BTreeMap<Arc<str>, usize> {
-        &self.by_code
-    }
-
     /// Records the start of an execution and returns its index.
     pub(super) fn begin(&mut self, execution: Execution) -> usize {
         let index = self.executions.len();

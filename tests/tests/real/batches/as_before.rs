@@ -7,8 +7,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use libra_api::BatchState;
-use libra_tests::batches::{Program, ended, submit};
 use libra_tests::harness::{Api, Cluster, Libra, SparkServer, libra, until_some};
+use libra_tests::scenarios::batches::{Program, ended, submit};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;

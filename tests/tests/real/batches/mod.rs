@@ -12,10 +12,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_tests::batches::{Program, ended, missing_line, running, submit};
 use libra_tests::harness::{
     Api, Cluster, Libra, SparkServer, Standalone, Submit, until, until_some,
 };
+use libra_tests::scenarios::batches::{Program, ended, missing_line, running, submit};
 use reqwest::{Body, Method};
 use submission_server::ForgetfulServer;
 

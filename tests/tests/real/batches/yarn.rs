@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_tests::batches::{ended, submit};
 use libra_tests::harness::{Api, Cluster, Standalone, Yarn, until_some};
+use libra_tests::scenarios::batches::{ended, submit};
 use reqwest::Method;
 
 use super::{TIME_LIMIT, UNREACHABLE_SPARK, log, run_python_programs, start_reader, upload};

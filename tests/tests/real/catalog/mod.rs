@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Api, Marker, SparkBuilder, State, Submit, run_users, until};
-use libra_tests::writes::{Options, Places, Setup, run};
+use libra_tests::scenarios::writes::{Places, Setup, Size, run};
 use tempfile::TempDir;
 
 const TIME_LIMIT: Duration = Duration::from_secs(90);
@@ -23,8 +23,7 @@ const TWO_SERVERS: Setup = Setup {
 async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
     let classes = compile_file_system()?;
     let mut places = Places::start_with(TWO_SERVERS, |it| on_file_system(it, &classes)).await?;
-    let report = run(&places, Options::SHORT).await;
-    assert!(report.is_clean(), "{report}");
+    run(&places, Size::SHORT).await.passed()?;
     run_cases(&places, "all").await?;
     tables_work_again_when_the_metastore_is_back(&mut places).await?;
     a_table_is_created_after_spark_died_while_creating_it(&mut places).await

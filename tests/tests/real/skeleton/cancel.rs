@@ -1,8 +1,8 @@
 //! Cancelling statements that run and statements that wait.
 
 use anyhow::Result;
-use libra_tests::cancel;
 use libra_tests::harness::{Libra, Marker, SharedSpark, State, Submit};
+use libra_tests::scenarios;
 
 use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
 
@@ -74,11 +74,13 @@ async fn real_a_queued_statement_that_is_cancelled_never_starts() -> Result<()> 
     Ok(())
 }
 
-/// The short form of the program `libra-cancel`.
+/// The short form of `libra-chaos cancel`.
 #[tokio::test]
 async fn real_a_cancelled_insert_has_written_nothing() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let report = cancel::run(&cancel::Options::short(&spark.endpoint, 15)).await?;
-    assert!(report.faults().is_empty(), "{report}");
-    Ok(())
+    let line = format!(
+        "cancel --short --at-once 3 --latest-ms 2000 --spark {}",
+        spark.endpoint
+    );
+    scenarios::run(&line).await?.passed()
 }

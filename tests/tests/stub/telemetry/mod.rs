@@ -5,6 +5,7 @@
 
 mod logs;
 mod metrics;
+mod otlp;
 mod traces;
 
 use anyhow::{Result, ensure};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::otlp::{Collector, SeenSpan, connected};
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, Reply, Statement, Submit, until, until_some};
-use libra_tests::otlp::{Collector, SeenSpan, connected};
 use reqwest::Method;
 
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};

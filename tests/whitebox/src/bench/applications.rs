@@ -1,22 +1,17 @@
 //! `libra-bench applications`: measures the first response of a session with its own Spark
-//! application, compared with Spark without Libra. Also measures the guide's row ISOLATED with real
-//! applications.
+//! application, compared with Spark without Libra.
 //!
 //! **Invariant:** both sides launch the same driver and executors in the same cluster, in turns.
 //! The processes of one side have ended before the other side begins.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
-use futures::future::try_join_all;
-use libra_actors::spark::{Client, ClientOptions, Endpoint};
-use reqwest::Method;
-use uuid::Uuid;
+use anyhow::{Context, Result, ensure};
 
 use super::report::{Goal, Report};
+use super::sides::Direct;
 use libra_tests::figures::median;
 use libra_tests::harness::{Api, Libra, LibraBuilder, Standalone, State, Submit, free_port, until};
 
@@ -37,7 +32,6 @@ const DRIVER_JAVA: &str =
     "--add-opens=java.base/java.nio=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED";
 const EXECUTOR_OPTIONS: &str = "spark.executor.extraJavaOptions";
 const EXECUTOR_JAVA: &str = "-XX:+UseSerialGC";
-const GUIDE: &str = "SELECT COUNT(*) FROM range(100000000)";
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
@@ -70,7 +64,7 @@ pub async fn run(options: &Options) -> Result<Report> {
                 )
             };
             report.row(FIRST, turn, side, took.as_secs_f64(), "s");
-            close_all(&libra.api).await?;
+            libra.api.close_sessions().await?;
             cluster.until_empty(TIME_LIMIT).await?;
         }
     }
@@ -83,10 +77,6 @@ pub async fn run(options: &Options) -> Result<Report> {
         "s",
         MAX_ADDED_SECONDS,
     );
-    guide(&libra.api, "cold", &mut report).await?;
-    close_all(&libra.api).await?;
-    // Wait here: without Libra, the applications would run for minutes.
-    cluster.until_empty(TIME_LIMIT).await?;
     drop(libra);
 
     let libra = coordinator(&cluster);
@@ -100,7 +90,7 @@ pub async fn run(options: &Options) -> Result<Report> {
             let took = first_answer(&libra.api, &format!("ready-{turn}-{n}")).await?;
             report.row(STANDBY, turn, LIBRA, took.as_secs_f64(), "s");
         }
-        close_all(&libra.api).await?;
+        libra.api.close_sessions().await?;
     }
     report.judge(
         "first answer from standby, median",
@@ -108,8 +98,6 @@ pub async fn run(options: &Options) -> Result<Report> {
         "s",
         MAX_STANDBY_SECONDS,
     );
-    until_standby(&libra.api, options.standby).await?;
-    guide(&libra.api, "standby", &mut report).await?;
     report.end()
 }
 
@@ -130,16 +118,6 @@ async fn first_answer(api: &Api, session: &str) -> Result<Duration> {
     Ok(began.elapsed())
 }
 
-async fn close_all(api: &Api) -> Result<()> {
-    for session in api.sessions().await?.sessions {
-        let path = format!("sessions/{}", session.session_id);
-        api.send(api.request(Method::DELETE, &path))
-            .await?
-            .expect(&[204])?;
-    }
-    Ok(())
-}
-
 /// Waits until `wanted` standby applications have run their first statements.
 async fn until_standby(api: &Api, wanted: usize) -> Result<()> {
     until("applications to stand by", TIME_LIMIT, || async {
@@ -148,33 +126,6 @@ async fn until_standby(api: &Api, wanted: usize) -> Result<()> {
         Ok(ready >= Some(wanted as u64))
     })
     .await
-}
-
-/// Runs the three statements of the guide in new sessions.
-async fn guide(api: &Api, kind: &str, report: &mut Report) -> Result<()> {
-    let began = chrono::Utc::now();
-    let jobs = (1..=3).map(|n| async move {
-        let ended = api
-            .run(&format!("{kind}-user-{n}"), &Submit::sql(GUIDE), TIME_LIMIT)
-            .await?;
-        ensure!(ended.state == State::Succeeded, "{:?}", ended.error);
-        Ok(ended)
-    });
-    let mut text = format!("ISOLATED Mode, {kind}:\n");
-    let mut last = 0.0_f64;
-    for (n, job) in (1..).zip(try_join_all(jobs).await?) {
-        let since = |time: Option<libra_tests::harness::Timestamp>| -> Result<f64> {
-            let ms = i64::try_from(time.context("no time")?.millis())? - began.timestamp_millis();
-            Ok(Duration::from_millis(u64::try_from(ms).unwrap_or(0)).as_secs_f64())
-        };
-        let (started, completed) = (since(job.started_at)?, since(job.completed_at)?);
-        text += &format!(
-            "Job {n}: Started at T+{started:.1}s (session creation), Completed at T+{completed:.1}s\n"
-        );
-        last = last.max(completed);
-    }
-    report.table(format!("{text}Total Time: {last:.1}s\n"));
-    Ok(())
 }
 
 fn build_plain(folder: &Path) -> Result<PathBuf> {
@@ -231,30 +182,16 @@ async fn direct(cluster: &Standalone, jar: &Path) -> Result<Duration> {
     }
     let began = Instant::now();
     let mut submitting = submit.arg(format!("file:{}", jar.display())).spawn()?;
-    let endpoint = Endpoint::parse(&format!("sc://127.0.0.1:{port}"))?;
+    let endpoint = format!("sc://127.0.0.1:{port}");
     until("Spark itself to answer", TIME_LIMIT, || async {
-        Ok(select_one(&endpoint).await.is_ok())
+        let Ok(spark) = Direct::open(&endpoint).await else {
+            return Ok(false);
+        };
+        Ok(spark.run("SELECT 1").await.is_ok())
     })
     .await?;
     let took = began.elapsed();
     submitting.wait()?;
     cluster.kill_driver("plain")?;
     Ok(took)
-}
-
-async fn select_one(endpoint: &Endpoint) -> Result<()> {
-    let client = Client::new(endpoint, ClientOptions::default())?;
-    let incarnation = client
-        .open(&Uuid::new_v4().to_string(), &BTreeMap::new())
-        .await?;
-    let operation = Uuid::new_v4().to_string();
-    let mut responses = client
-        .session(&incarnation)
-        .execute(&operation, "SELECT 1", "")
-        .await?;
-    while responses.next().await?.is_some() {}
-    if incarnation.app_id.is_empty() {
-        bail!("it is no application");
-    }
-    Ok(())
 }

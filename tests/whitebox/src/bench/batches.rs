@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use super::report::{Goal, Report};
 use libra_tests::harness::{Api, Cluster, Standalone, sleep_for, until};
+use libra_tests::scene::NOWHERE;
 
 const LIBRA: &str = "libra";
 const SPARK: &str = "spark-submit";
@@ -22,8 +23,6 @@ const MIN_RATIO: Goal = Goal::AtLeast(100.0);
 const MIN_RATE: Goal = Goal::AtLeast(1_500.0);
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// An address without a Spark server: no statement runs in this benchmark.
-const NOWHERE: &str = "sc://127.0.0.1:1";
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {

@@ -6,7 +6,6 @@ use libra_tests::harness::{Cluster, SparkServer, pyspark};
 
 use super::report::{Goal, Report};
 use super::script;
-use super::sides::ratio;
 
 /// Explains the goals in `--help`.
 const EXPLAINED: &str = "\
@@ -110,7 +109,7 @@ fn judge(options: &Options, report: &mut Report) {
             let rate = median(&report.values(LARGE, side));
             report.figure(format!("{} MB by {name}", options.megabytes), rate, "MB/s");
         }
-        let ratio = ratio(report, LARGE);
+        let ratio = median(&report.ratios(LARGE, "libra", "direct"));
         report.judge("ADBC beside REST, ratio", ratio, "", MIN_RATE);
     }
 }

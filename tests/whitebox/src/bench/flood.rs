@@ -105,7 +105,9 @@ pub async fn run(options: &Options) -> Result<Report> {
 fn command(target: &Target, size: &Size) -> Result<Command> {
     let mut command = Command::new("taskset");
     command.args(["-c", CORE_OF_FLOOD]);
-    command.arg(built_binary("libra-flood", "libra-tests")?);
+    command
+        .arg(built_binary("libra-chaos", "libra-tests")?)
+        .arg("flood");
     command.args(["--http", &target.http.to_string()]);
     command.args(["--connect", &target.connect.to_string()]);
     command.args(["--token", &target.token]);

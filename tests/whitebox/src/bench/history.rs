@@ -1,8 +1,5 @@
 //! `libra-bench history`: compares searches, memory and throughput of a node with a million ended
 //! statements and one with ten thousand.
-//!
-//! With `LIBRA_TEST_BIN_BEFORE`, also measures the throughput of that older build in the same
-//! turns.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,7 +28,6 @@ use libra_tests::stub::process::StubProcess;
 
 const SMALL_HISTORY: u64 = 10_000;
 const SMALL: &str = "SELECT 1";
-const BEFORE: &str = "before";
 const MONTH_MS: u64 = 30 * 24 * 3_600_000;
 const MAX_SEARCH_MS: Goal = Goal::AtMost(100.0);
 const MAX_PAGE_MS: Goal = Goal::AtMost(300.0);
@@ -93,17 +89,12 @@ pub async fn run(options: &Options) -> Result<Report> {
         report.figure(format!("{statements} statements restored in"), took, "s");
         sides.push(Side { name, libra });
     }
-    if std::env::var_os("LIBRA_TEST_BIN_BEFORE").is_some() {
-        let libra = node(&stub, options).start().await?;
-        let name = BEFORE;
-        sides.push(Side { name, libra });
-    }
     throughput(options, &sides, &mut report).await?;
     searches(options, &sides[1].libra, &mut report).await?;
     // Run the same searches here, so that the memory is comparable. Ignore the times.
     searches(options, &sides[0].libra, &mut Report::begin("few")?).await?;
     let mut memory = Vec::new();
-    for side in &sides[..2] {
+    for side in &sides {
         let pid = side.libra.pid().context("it ended")?;
         let resident = process::memory(pid)?.resident;
         report.figure(format!("memory, {}", side.name), resident, "MB");
@@ -118,16 +109,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     report.end()
 }
 
-fn node(stub: &StubProcess, options: &Options) -> libra_tests::harness::LibraBuilder {
-    Libra::on(stub.connection_string()).set("libra.scheduler.slots", options.clients)
-}
-
 /// Starts a node and restores a history of `statements` statements from a generated backup.
 async fn with_history(stub: &StubProcess, options: &Options, statements: u64) -> Result<Libra> {
-    let mut libra = node(stub, options).start().await?;
-    // The first start may use an older build.
-    libra.stop().await?;
-    libra.start().await?;
+    let libra = Libra::on(stub.connection_string()).set("libra.scheduler.slots", options.clients);
+    let mut libra = libra.start().await?;
     let address = format!("http://127.0.0.1:{}", libra.grpc());
     let channel = Endpoint::from_shared(address)?.connect().await?;
     let mut admin = AdminClient::new(channel);
@@ -300,20 +285,12 @@ async fn throughput(options: &Options, sides: &[Side], report: &mut Report) -> R
         }
     }
     let of = |name: &str| median(&report.values(MEASURE, name));
-    let (few, many, before) = (of("few"), of("many"), of(BEFORE));
+    let (few, many) = (of("few"), of("many"));
     report.judge(
         "throughput, many / few",
         many / few,
         "",
         MIN_THROUGHPUT_RATIO,
     );
-    if sides.len() == 3 {
-        report.judge(
-            "throughput, few / the build before",
-            few / before,
-            "",
-            MIN_THROUGHPUT_RATIO,
-        );
-    }
     Ok(())
 }

@@ -17,8 +17,7 @@ use uuid::Uuid;
 
 use super::report::{Goal, Report};
 use super::script;
-use super::sides::{ARROW, Direct, Taken, Through, order, ratio};
-use libra_tests::figures::median;
+use super::sides::{ARROW, Direct, Taken, Through, order};
 use libra_tests::harness::pyspark;
 
 /// Minimum rate compared with a direct connection to Spark.
@@ -138,19 +137,8 @@ impl Large<'_> {
                 report.row(&measure, turn, side, rate, "MB/s");
             }
         }
-        let alone = median(&report.values(&fetch, "libra"));
-        report.figure(fetch, alone, "MB/s");
-        for side in ["direct", "libra"] {
-            let rate = median(&report.values(&measure, side));
-            report.figure(format!("{measure}, {side}"), rate, "MB/s");
-        }
-        let ratio = ratio(report, &measure);
-        report.judge(
-            format!("{measure}, Libra to direct"),
-            ratio,
-            "",
-            MIN_BANDWIDTH,
-        );
+        report.medians(&fetch, &["libra"], "MB/s");
+        report.compare(&measure, "MB/s", Some(MIN_BANDWIDTH));
         Ok(())
     }
 
@@ -172,18 +160,7 @@ impl Large<'_> {
             report.next_row(&measure, line.reported_side(), rate, "MB/s");
         }
         for kind in kinds {
-            let measure = measure(kind.name);
-            for side in ["direct", "libra"] {
-                let rate = median(&report.values(&measure, side));
-                report.figure(format!("{measure}, {side}"), rate, "MB/s");
-            }
-            let ratio = ratio(report, &measure);
-            report.judge(
-                format!("{measure}, Libra to direct"),
-                ratio,
-                "",
-                MIN_BANDWIDTH,
-            );
+            report.compare(&measure(kind.name), "MB/s", Some(MIN_BANDWIDTH));
         }
         Ok(())
     }

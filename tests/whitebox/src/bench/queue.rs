@@ -1,4 +1,4 @@
-//! `libra-queue`: measures the cost of a long queue, for registry and scheduler alone, and for a
+//! `libra-bench queue`: measures the cost of a long queue, for registry and scheduler alone, and for a
 //! whole coordinator with the stub.
 //!
 //! The coordinator has one slot, so the start times show its order: users take turns, and the
@@ -10,15 +10,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use libra_proto::types::JobId;
-use reqwest::Method;
 
 use super::clients::all;
 use super::process;
 use super::report::{Goal, Report};
 use crate::sandbox::queue_figures;
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::{Libra, State, Statement, Submit, Timestamp, built_binary, until};
-use libra_tests::stub::engine::Settings;
+use libra_tests::harness::{Libra, State, Statement, Submit, Timestamp, until};
+use libra_tests::scene::stub;
 use libra_tests::stub::process::StubProcess;
 
 /// Maximum ratio of the time of a submit with a long queue to the time without one.
@@ -87,13 +86,8 @@ async fn measure_in_memory(queued: usize, report: &mut Report) -> Result<()> {
 
 /// Compares the runs with and without a queue in pairs, and judges the median ratio.
 fn times_slower(measure: &str, unit: &'static str, report: &mut Report) {
-    let (empty, behind) = (
-        report.values(measure, EMPTY),
-        report.values(measure, BEHIND),
-    );
-    report.figure(format!("{measure}, {EMPTY}"), median(&empty), unit);
-    report.figure(format!("{measure}, {BEHIND}"), median(&behind), unit);
-    let ratios: Vec<f64> = behind.iter().zip(&empty).map(|(b, e)| b / e).collect();
+    report.medians(measure, &[EMPTY, BEHIND], unit);
+    let ratios = report.ratios(measure, BEHIND, EMPTY);
     for (word, share) in [("least", 0.0), ("most", 1.0)] {
         let name = format!("{measure}, times slower, {word}");
         report.figure(name, quantile(&ratios, share), "");
@@ -108,8 +102,7 @@ fn times_slower(measure: &str, unit: &'static str, report: &mut Report) {
 
 /// Measures two whole coordinators: one with a long queue, one without.
 async fn measure_coordinators(options: &Options, report: &mut Report) -> Result<()> {
-    let binary = built_binary("stub-spark", "libra-tests")?;
-    let stub = StubProcess::start(&binary, &Settings::default()).await?;
+    let stub = stub().await?;
     let empty = coordinator(&stub, options.queued).await?;
     let mut full = coordinator(&stub, options.queued).await?;
     let pid = full.pid().context("libra does not run")?;
@@ -141,19 +134,15 @@ async fn measure_coordinators(options: &Options, report: &mut Report) -> Result<
     let started = start_order(&mut full, wanted.len()).await?;
     report.figure(
         "starts looked at, with a kill among them",
-        count_of(&wanted)?,
+        wanted.len() as f64,
         "",
     );
     report.figure("those took", began.elapsed().as_secs_f64(), "s");
     let pairs = started.iter().zip(&wanted);
     let same = pairs.filter(|(started, wanted)| started == wanted).count();
-    let missing = count_of(&wanted)? - f64::from(u32::try_from(same)?);
+    let missing = (wanted.len() - same) as f64;
     report.judge("starts out of order", missing, "", Goal::AtMost(0.0));
-    stub.end().await
-}
-
-fn count_of(list: &[u64]) -> Result<f64> {
-    Ok(f64::from(u32::try_from(list.len())?))
+    Ok(())
 }
 
 /// Starts a coordinator whose only slot is taken.
@@ -261,11 +250,7 @@ async fn until_ended(libra: &Libra, count: usize) -> Result<()> {
 
 /// Start time and job of each statement that succeeded.
 async fn ended(libra: &Libra) -> Result<Vec<(Timestamp, u64)>> {
-    let request = libra
-        .api
-        .request(Method::GET, "statements?state=succeeded&limit=1000");
-    let listed: libra_tests::harness::StatementList =
-        libra.api.send(request).await?.json(&[200])?;
+    let listed = libra.api.statements("state=succeeded&limit=1000").await?;
     let started = listed.statements.into_iter().map(|statement| {
         let at = statement.started_at.context("it never started")?;
         Ok((at, statement.job_id.parse::<JobId>()?.0))

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use anyhow::Result;
+use libra_tests::figures::{median, quantile};
 use serde::Serialize;
 
 use super::process;
@@ -121,6 +122,54 @@ impl Report {
         rows.filter(|row| row.measure == measure && row.side == side)
             .map(|row| row.value)
             .collect()
+    }
+
+    /// Combines the values of two sides, turn by turn.
+    pub(super) fn paired(
+        &self,
+        measure: &str,
+        sides: [&str; 2],
+        combine: fn(f64, f64) -> f64,
+    ) -> Vec<f64> {
+        let [one, other] = sides.map(|side| self.values(measure, side));
+        let pairs = one.into_iter().zip(other);
+        pairs.map(|(one, other)| combine(one, other)).collect()
+    }
+
+    /// The values of one side divided by those of another, turn by turn.
+    pub(super) fn ratios(&self, measure: &str, side: &str, base: &str) -> Vec<f64> {
+        self.paired(measure, [side, base], |side, base| side / base)
+    }
+
+    /// Adds the median of each side as a figure.
+    pub(super) fn medians(&mut self, measure: &str, sides: &[&str], unit: &'static str) {
+        for side in sides {
+            let value = median(&self.values(measure, side));
+            self.figure(format!("{measure}, {side}"), value, unit);
+        }
+    }
+
+    /// Adds the medians of `direct` and `libra`, and the median of their ratios.
+    pub(super) fn compare(&mut self, measure: &str, unit: &'static str, goal: Option<Goal>) {
+        self.medians(measure, &["direct", "libra"], unit);
+        let ratio = median(&self.ratios(measure, "libra", "direct"));
+        self.add(format!("{measure}, Libra to direct"), ratio, "", goal);
+    }
+
+    /// Adds the times of `direct` and `libra` at p50 and p99. Judges what Libra adds at p50, in ms.
+    pub(super) fn added_time(&mut self, measure: &str, goal: Goal) {
+        for (word, share, goal) in [("p50", 0.5, Some(goal)), ("p99", 0.99, None)] {
+            let [direct, libra] =
+                ["direct", "libra"].map(|side| quantile(&self.values(measure, side), share));
+            self.figure(format!("{measure}, direct, {word}"), direct, "ms");
+            self.figure(format!("{measure}, libra, {word}"), libra, "ms");
+            self.add(
+                format!("{measure}, added at {word}"),
+                libra - direct,
+                "ms",
+                goal,
+            );
+        }
     }
 
     pub(super) fn figure(&mut self, name: impl Into<String>, value: f64, unit: &'static str) {

@@ -15,7 +15,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue};
 use tonic::Request;
 
 use super::report::{Goal, Report};
-use super::sides::{LIMIT, Through};
+use super::sides::{ARROW, LIMIT, Through};
 use libra_tests::figures::{median, quantile};
 use libra_tests::harness::{Api, Certificates, GroupProcess, Libra, free_port, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
@@ -24,7 +24,6 @@ const TOKEN: &str = "a-token-for-this-benchmark-only";
 const OPEN: &str = "open";
 const SECURED: &str = "TLS and token";
 const NGINX: &str = "nginx with TLS";
-const ARROW: &str = "application/vnd.apache.arrow.stream";
 /// Maximum time added to a request at the median, in ms.
 const MAX_ADDED_MS: Goal = Goal::AtMost(0.2);
 /// Minimum download rate compared with nginx.
@@ -114,15 +113,9 @@ async fn requests(
             }
         }
     }
-    let (open, secured) = (
-        report.values("request, p50", OPEN),
-        report.values("request, p50", SECURED),
-    );
-    let added: Vec<f64> = secured
-        .iter()
-        .zip(&open)
-        .map(|(secured, open)| secured - open)
-        .collect();
+    let added = report.paired("request, p50", [SECURED, OPEN], |secured, open| {
+        secured - open
+    });
     report.judge(
         "added to a request at p50",
         median(&added),
@@ -177,15 +170,7 @@ async fn downloads(
             }
         }
     }
-    let (libra, nginx) = (
-        report.values("download", SECURED),
-        report.values("download", NGINX),
-    );
-    let ratios: Vec<f64> = libra
-        .iter()
-        .zip(&nginx)
-        .map(|(libra, nginx)| libra / nginx)
-        .collect();
+    let ratios = report.ratios("download", SECURED, NGINX);
     report.judge(
         "download, Libra to nginx",
         median(&ratios),

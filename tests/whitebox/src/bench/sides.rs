@@ -10,8 +10,6 @@ use reqwest::Method;
 use reqwest::header::ACCEPT;
 use uuid::Uuid;
 
-use super::report::Report;
-use libra_tests::figures::median;
 use libra_tests::harness::{Api, State, Statement, Submit};
 
 /// Time limit of a statement or a download.
@@ -26,16 +24,6 @@ pub(super) fn order(turn: usize) -> [&'static str; 2] {
     } else {
         ["libra", "direct"]
     }
-}
-
-/// Median over all turns of the ratio of Libra's value to the direct value.
-pub(super) fn ratio(report: &Report, measure: &str) -> f64 {
-    let (direct, libra) = (
-        report.values(measure, "direct"),
-        report.values(measure, "libra"),
-    );
-    let ratios: Vec<f64> = direct.iter().zip(&libra).map(|(d, l)| l / d).collect();
-    median(&ratios)
 }
 
 /// Size of a result that was read.

@@ -1,21 +1,5 @@
 //! `libra-bench spark`: compares Libra with a direct connection to Spark, on one real server.
-//!
-//! # Why throughput uses a special statement
-//!
-//! One client that runs one statement after the other gets `1 / t` of them per second directly, and
-//! `1 / (t + a)` through Libra, which adds `a` to each. The ratio is `t / (t + a)`. The goals are
-//! `a ≤ 10 ms` and a ratio `≥ 0.97`, so both can hold together only where
-//! `t ≥ 0.97 / 0.03 * 10 ms = 323 ms`: with `SELECT 1` at, say, `t = 18 ms`, an `a` that meets the
-//! first goal in full (10 ms) gives 0.64, and 0.97 would ask for `a ≤ 0.6 ms`, less than the disk
-//! takes to make one statement durable. Therefore the throughput goal uses an aggregate that takes
-//! about 400 ms alone on one core. Its size is calibrated at the start, and its duration is
-//! printed.
-//!
-//! With more clients than cores, latency does not matter, only processor time. Libra shares the
-//! machine with Spark, so the ratio is Spark's time per statement to the time of both.
-//!
-//! The benchmark also measures the throughput of `SELECT 1`, without a goal, and Libra's processor
-//! time per statement.
+//! [`EXPLAINED`] has the goals, and says why throughput uses a special statement.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +12,7 @@ use super::report::{Goal, Report};
 use super::sides::{Direct, Through, order};
 use super::throughput::Throughput;
 use super::work::Work;
-use libra_tests::figures::{median, quantile};
+use libra_tests::figures::median;
 use libra_tests::harness::{Api, Libra};
 
 const SMALL: &str = "SELECT 1";
@@ -174,23 +158,8 @@ impl Bench {
                 report.row(LATENCY, turn, side, ms, "ms");
             }
         }
-        let (direct, libra) = (
-            report.values(LATENCY, "direct"),
-            report.values(LATENCY, "libra"),
-        );
-        let pairs: Vec<f64> = direct.iter().zip(&libra).map(|(d, l)| l - d).collect();
-        for share in [0.5, 0.99] {
-            let percent = share * 100.0;
-            let (of_direct, of_libra) = (quantile(&direct, share), quantile(&libra, share));
-            report.figure(format!("direct p{percent}"), of_direct, "ms");
-            report.figure(format!("Libra p{percent}"), of_libra, "ms");
-            let name = format!("added at p{percent}");
-            if share < 0.9 {
-                report.judge(name, of_libra - of_direct, "ms", MAX_ADDED_MS);
-            } else {
-                report.figure(name, of_libra - of_direct, "ms");
-            }
-        }
+        report.added_time(LATENCY, MAX_ADDED_MS);
+        let pairs = report.paired(LATENCY, ["libra", "direct"], |libra, direct| libra - direct);
         report.figure("median of the differences of pairs", median(&pairs), "ms");
         Ok(())
     }
@@ -220,12 +189,7 @@ impl Bench {
                 report.row(FIRST_ROW, turn, side, ms, "ms");
             }
         }
-        let [direct, libra] =
-            ["direct", "libra"].map(|side| median(&report.values(FIRST_ROW, side)));
-        report.figure(format!("{FIRST_ROW}, direct"), direct, "ms");
-        report.figure(format!("{FIRST_ROW}, libra"), libra, "ms");
-        let name = format!("{FIRST_ROW}, added at p50");
-        report.judge(name, libra - direct, "ms", MAX_FIRST_ROW_ADDED_MS);
+        report.added_time(FIRST_ROW, MAX_FIRST_ROW_ADDED_MS);
         Ok(())
     }
 

@@ -7,8 +7,7 @@ use anyhow::Result;
 use super::clients::per_second;
 use super::process;
 use super::report::{Goal, Report};
-use super::sides::{Direct, Through, order, ratio};
-use libra_tests::figures::median;
+use super::sides::{Direct, Through, order};
 
 /// Options of a throughput measurement.
 pub(super) struct Throughput<'a> {
@@ -45,20 +44,10 @@ impl Throughput<'_> {
                 }
             }
         }
-        for side in ["direct", "libra"] {
-            let throughput = median(&report.values(&measure, side));
-            report.figure(format!("{measure}, {side}"), throughput, "statements/s");
-        }
         if self.libra.is_some() {
-            let used = median(&report.values(&cpu, "libra"));
-            report.figure(cpu, used, "ms");
+            report.medians(&cpu, &["libra"], "ms");
         }
-        let ratio = ratio(report, &measure);
-        let name = format!("{measure}, Libra to direct");
-        match goal {
-            Some(goal) => report.judge(name, ratio, "", goal),
-            None => report.figure(name, ratio, ""),
-        }
+        report.compare(&measure, "statements/s", goal);
         Ok(())
     }
 

@@ -8,11 +8,13 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    applications, batches, big, cluster, connect, flight, flood, history, partitions, security,
-    spark, stub, table,
+    applications, batches, big, cluster, connect, failover, flight, flood, history, idle, limits,
+    partitions, queue, security, spark,
 };
+use tokio::runtime::Builder;
 
 /// Measures Libra.
 #[derive(Debug, Parser)]
@@ -33,14 +35,18 @@ enum Benchmark {
     Batches(batches::Options),
     /// The Spark Connect port and Spark itself in turn, on one real server.
     Connect(connect::Options),
+    /// How long statements stand still when nodes die, on the stub.
+    Failover(failover::Options),
     /// Arrow Flight SQL and REST in turn, on one real server.
     Flight(flight::Options),
     /// What others notice of one user who takes all they can get, on the stub.
     Flood(flood::Options),
     /// Direct Spark Connect and Libra in turn, on one real server.
     Spark(spark::Options),
-    /// The coordinator alone, on the stub.
-    Stub(stub::Options),
+    /// The memory of ten thousand idle sessions, on the stub.
+    Idle(idle::Options),
+    /// The time of a cancel, and of a 503 without a quorum, on the stub.
+    Limits(limits::Options),
     /// Three nodes beside one, on the stub.
     Cluster(cluster::Options),
     /// One very large result, and many sessions at once, on a real server.
@@ -51,14 +57,13 @@ enum Benchmark {
     Partitions(partitions::Options),
     /// TLS and tokens, beside a node without them, on the stub.
     Security(security::Options),
-    /// The guide's table of concurrent statements, on real servers of its own.
-    Table(table::Options),
+    /// What a long queue costs, in memory and on the stub.
+    Queue(queue::Options),
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let outcome = match measure(&arguments.benchmark).await {
+    let outcome = match measure(&arguments.benchmark) {
         Ok(report) => print(&report, arguments.json).map(|()| report.is_good()),
         Err(error) => Err(error),
     };
@@ -73,22 +78,29 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
-    match benchmark {
-        Benchmark::Applications(options) => Box::pin(applications::run(options)).await,
-        Benchmark::Batches(options) => Box::pin(batches::run(options)).await,
-        Benchmark::Connect(options) => Box::pin(connect::run(options)).await,
-        Benchmark::Flight(options) => Box::pin(flight::run(options)).await,
-        Benchmark::Flood(options) => Box::pin(flood::run(options)).await,
-        Benchmark::Spark(options) => spark::run(options).await,
-        Benchmark::Stub(options) => stub::run(options).await,
-        Benchmark::Cluster(options) => Box::pin(cluster::run(options)).await,
-        Benchmark::Big(options) => big::run(options).await,
-        Benchmark::History(options) => Box::pin(history::run(options)).await,
-        Benchmark::Partitions(options) => Box::pin(partitions::run(options)).await,
-        Benchmark::Security(options) => Box::pin(security::run(options)).await,
-        Benchmark::Table(options) => Box::pin(table::run(options)).await,
-    }
+fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
+    let mut runtime = match benchmark {
+        // It measures microseconds in this process. Wake-ups across threads would blur them.
+        Benchmark::Queue(_) => Builder::new_current_thread(),
+        _ => Builder::new_multi_thread(),
+    };
+    runtime.enable_all().build()?.block_on(match benchmark {
+        Benchmark::Applications(options) => applications::run(options).boxed_local(),
+        Benchmark::Batches(options) => batches::run(options).boxed_local(),
+        Benchmark::Big(options) => big::run(options).boxed_local(),
+        Benchmark::Cluster(options) => cluster::run(options).boxed_local(),
+        Benchmark::Connect(options) => connect::run(options).boxed_local(),
+        Benchmark::Failover(options) => failover::run(options).boxed_local(),
+        Benchmark::Flight(options) => flight::run(options).boxed_local(),
+        Benchmark::Flood(options) => flood::run(options).boxed_local(),
+        Benchmark::History(options) => history::run(options).boxed_local(),
+        Benchmark::Idle(options) => idle::run(options).boxed_local(),
+        Benchmark::Limits(options) => limits::run(options).boxed_local(),
+        Benchmark::Partitions(options) => partitions::run(options).boxed_local(),
+        Benchmark::Queue(options) => queue::run(options).boxed_local(),
+        Benchmark::Security(options) => security::run(options).boxed_local(),
+        Benchmark::Spark(options) => spark::run(options).boxed_local(),
+    })
 }
 
 fn print(report: &Report, json: bool) -> anyhow::Result<()> {

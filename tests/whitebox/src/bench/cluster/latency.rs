@@ -53,14 +53,9 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     }
     for word in ["p50", "p99"] {
         let measure = format!("{MEASURE}, {word}");
-        let of = |side: &str, report: &Report| report.values(&measure, side);
-        for side in [ONE, THREE, AT_LEADER] {
-            let value = median(&of(side, report));
-            report.figure(format!("{measure}, {side}"), value, "ms");
-        }
-        let (one, three) = (of(ONE, report), of(THREE, report));
-        let added: Vec<f64> = three.iter().zip(&one).map(|(t, o)| t - o).collect();
-        let ratios: Vec<f64> = three.iter().zip(&one).map(|(t, o)| t / o).collect();
+        report.medians(&measure, &[ONE, THREE, AT_LEADER], "ms");
+        let added = report.paired(&measure, [THREE, ONE], |three, one| three - one);
+        let ratios = report.ratios(&measure, THREE, ONE);
         report.figure(format!("{measure}, {THREE} to {ONE}"), median(&ratios), "");
         let name = format!("{measure}, added by {THREE}");
         if word == "p50" {

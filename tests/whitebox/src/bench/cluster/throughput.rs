@@ -117,30 +117,19 @@ async fn measure_with(
             report.row(&cpu, turn, side.name, used * 1e3 / statements, "ms");
         }
     }
-    let (one, three) = (report.values(&measure, ONE), report.values(&measure, THREE));
-    let ratios: Vec<f64> = three.iter().zip(&one).map(|(t, o)| t / o).collect();
+    let ratios = report.ratios(&measure, THREE, ONE);
     for (word, share) in [("least", 0.0), ("median", 0.5), ("most", 1.0)] {
         let name = format!("{measure}, {THREE} to {ONE}, {word}");
         report.figure(name, quantile(&ratios, share), "");
     }
     for side in sides {
-        let throughput = median(&report.values(&measure, side.name));
-        report.figure(
-            format!("{measure}, {}", side.name),
-            throughput,
-            "statements/s",
-        );
-        let used = median(&report.values(&cpu, side.name));
-        report.figure(format!("{cpu}, {}", side.name), used, "ms");
+        report.medians(&measure, &[side.name], "statements/s");
+        report.medians(&cpu, &[side.name], "ms");
     }
     for (now, before) in BEFORE {
         // A new build must not be worse than an older one.
         for (measure, goal) in [(&measure, Goal::AtLeast(1.0)), (&cpu, Goal::AtMost(1.0))] {
-            let pairs = report
-                .values(measure, now)
-                .into_iter()
-                .zip(report.values(measure, before));
-            let ratios: Vec<f64> = pairs.map(|(now, before)| now / before).collect();
+            let ratios = report.ratios(measure, now, before);
             if !ratios.is_empty() {
                 report.judge(
                     format!("{measure}, {now} to {before}"),
@@ -151,5 +140,5 @@ async fn measure_with(
             }
         }
     }
-    Ok(median(&three))
+    Ok(median(&report.values(&measure, THREE)))
 }

@@ -4,34 +4,22 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use libra_tests::figures::median;
 
+use super::super::large::max_rows;
 use super::super::report::{Goal, Report};
-use super::super::sides::{order, ratio};
+use super::super::sides::order;
 use super::client::Session;
 use super::{Options, Sides};
 
 /// Minimum rate compared with a direct connection to Spark.
 const MIN_BANDWIDTH: Goal = Goal::AtLeast(0.8);
-const ROW_BYTES: f64 = 32.0;
 /// Number of warm-up runs on each side, because Spark compiles its code at first.
 const WARM_UPS: usize = 5;
-
-/// Number of rows in a result of this size.
-pub(super) fn rows(megabytes: u32) -> u64 {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "positive, and far less than 2^52"
-    )]
-    let rows = (f64::from(megabytes) * 1e6 / ROW_BYTES) as u64;
-    rows
-}
 
 /// A query that returns only numbers, Spark's cheapest rows. With more expensive ones, Spark would
 /// hide the cost of the coordinator.
 pub(super) fn query(megabytes: u32) -> String {
-    let (rows, parts) = (rows(megabytes), megabytes.div_ceil(25));
+    let (rows, parts) = (max_rows(megabytes), megabytes.div_ceil(25));
     format!("SELECT id, id + 1 AS b, id + 2 AS c, id + 3 AS d FROM range(0, {rows}, 1, {parts})")
 }
 
@@ -56,7 +44,7 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
             let (begun, used) = (Instant::now(), sides.processor_time()?);
             let taken = session.run(&sql, Duration::ZERO).await?.taken;
             let seconds = begun.elapsed().as_secs_f64();
-            ensure!(taken.rows == rows(options.megabytes), "{taken:?}");
+            ensure!(taken.rows == max_rows(options.megabytes), "{taken:?}");
             #[expect(clippy::cast_precision_loss, reason = "far less than 2^52 bytes")]
             let megabytes = taken.bytes as f64 / 1e6;
             report.row(&measure, turn, side, megabytes / seconds, "MB/s");
@@ -66,13 +54,7 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
             }
         }
     }
-    for side in ["direct", "libra"] {
-        let rate = median(&report.values(&measure, side));
-        report.figure(format!("{measure}, {side}"), rate, "MB/s");
-    }
-    let used = median(&report.values(&cpu, "libra"));
-    report.figure(cpu, used, "ms");
-    let ratio = ratio(report, &measure);
-    report.judge(format!("{measure}, ratio"), ratio, "", MIN_BANDWIDTH);
+    report.medians(&cpu, &["libra"], "ms");
+    report.compare(&measure, "MB/s", Some(MIN_BANDWIDTH));
     Ok(())
 }

@@ -1,13 +1,12 @@
 //! Measures unmodified PySpark with `SELECT 1` and a large result.
 
 use anyhow::Result;
-use libra_tests::figures::{median, quantile};
 use libra_tests::harness::pyspark;
 
+use super::super::large::max_rows;
 use super::super::report::{Goal, Report};
 use super::super::script;
-use super::super::sides::ratio;
-use super::{Options, Sides, large};
+use super::{Options, Sides};
 
 /// Maximum time that the coordinator adds to `SELECT 1`, in ms.
 const ADDED_MS: Goal = Goal::AtMost(5.0);
@@ -18,7 +17,7 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
     if options.samples == 0 {
         return Ok(());
     }
-    let rows = large::rows(options.megabytes);
+    let rows = max_rows(options.megabytes);
     // Pandas takes as long as Spark, so a few turns are enough.
     let downloads = options.downloads.div_ceil(3);
     let numbers = [options.samples as u64, downloads as u64, rows];
@@ -35,41 +34,15 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
             report.next_row(&download(options, &line.measure), side, rate, "MB/s");
         }
     }
-    judge(options, report);
+    report.added_time(SMALL, ADDED_MS);
+    if downloads > 0 {
+        for method in ["toArrow", "toPandas"] {
+            report.compare(&download(options, method), "MB/s", None);
+        }
+    }
     Ok(())
 }
 
 fn download(options: &Options, method: &str) -> String {
     format!("{} MB by {method} of PySpark", options.megabytes)
-}
-
-fn judge(options: &Options, report: &mut Report) {
-    let (direct, libra) = (
-        report.values(SMALL, "direct"),
-        report.values(SMALL, "libra"),
-    );
-    for share in [0.5, 0.99] {
-        let (of_direct, of_libra) = (quantile(&direct, share), quantile(&libra, share));
-        let percent = share * 100.0;
-        report.figure(format!("{SMALL}, direct p{percent}"), of_direct, "ms");
-        report.figure(format!("{SMALL}, libra p{percent}"), of_libra, "ms");
-        let name = format!("{SMALL}, added at p{percent}");
-        if share < 0.9 {
-            report.judge(name, of_libra - of_direct, "ms", ADDED_MS);
-        } else {
-            report.figure(name, of_libra - of_direct, "ms");
-        }
-    }
-    for method in ["toArrow", "toPandas"] {
-        let measure = download(options, method);
-        if report.values(&measure, "direct").is_empty() {
-            continue;
-        }
-        for side in ["direct", "libra"] {
-            let rate = median(&report.values(&measure, side));
-            report.figure(format!("{measure}, {side}"), rate, "MB/s");
-        }
-        let ratio = ratio(report, &measure);
-        report.figure(format!("{measure}, ratio"), ratio, "");
-    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use super::super::large::max_rows;
 use super::super::process;
 use super::super::report::{Goal, Report};
 use super::client::Session;
@@ -27,7 +28,7 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
             process::reset_peak(sides.node)?;
             let before = process::memory(sides.node)?.resident;
             let taken = session.run(&large::query(*size), PAUSE).await?.taken;
-            ensure!(taken.rows == large::rows(*size), "{taken:?}");
+            ensure!(taken.rows == max_rows(*size), "{taken:?}");
             let after = process::memory(sides.node)?;
             report.row(&measure("before"), turn, "libra", before, "MB");
             report.row(&measure("during"), turn, "libra", after.peak, "MB");

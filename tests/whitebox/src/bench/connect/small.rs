@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use libra_tests::figures::median;
 
 use super::super::clients::per_second;
 use super::super::report::{Goal, Report};
-use super::super::sides::{order, ratio};
+use super::super::sides::order;
 use super::client::{Read, Session};
 use super::{Options, Sides};
 
@@ -96,14 +95,8 @@ pub(super) async fn measure(sides: &Sides, options: &Options, report: &mut Repor
                 }
             }
         }
-        for side in ["direct", "libra"] {
-            let throughput = median(&report.values(&measure, side));
-            report.figure(format!("{measure}, {side}"), throughput, "calls/s");
-        }
-        let throughput = median(&report.values(&cpu, "libra"));
-        report.figure(cpu, throughput, "calls");
-        let ratio = ratio(report, &measure);
-        report.judge(format!("{measure}, ratio"), ratio, "", MIN_THROUGHPUT);
+        report.medians(&cpu, &["libra"], "calls");
+        report.compare(&measure, "calls/s", Some(MIN_THROUGHPUT));
     }
     Ok(())
 }

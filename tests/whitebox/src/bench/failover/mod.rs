@@ -1,8 +1,7 @@
-//! `libra-failover`: ends nodes repeatedly and measures the time until every running statement has
+//! `libra-bench failover`: ends nodes repeatedly and measures the time until every running statement has
 //! its result. The node is the owner of the sessions, the leader, or both. Either the coordinator
 //! alone is killed and its guard reports it, or guard and coordinator are killed and the others
-//! notice it by the lease, or the node is stopped with SIGTERM. With `LIBRA_TEST_BIN_BEFORE`, nodes
-//! of that older build are killed in the same turns.
+//! notice it by the lease, or the node is stopped with SIGTERM.
 //!
 //! Each statement ends in Spark at about the time when its node dies, so the benchmark measures the
 //! failover and not the statement. It also reports the parts of the failover: the time until a new
@@ -20,7 +19,7 @@ use anyhow::{Result, bail, ensure};
 
 use super::report::{Goal, Report};
 use libra_tests::figures::quantile;
-use libra_tests::harness::{Cluster, libra_binary};
+use libra_tests::harness::Cluster;
 use libra_tests::scene::{nothing_ran_twice, stub, three_nodes};
 use round::Round;
 
@@ -29,8 +28,6 @@ const MAX_P50_MS: Goal = Goal::AtMost(250.0);
 const MAX_P99_MS: Goal = Goal::AtMost(500.0);
 /// Maximum time if no guard reports the crash, in ms.
 const MAX_UNREPORTED_MS: Goal = Goal::AtMost(2_500.0);
-/// Tolerance for random differences between two p99 values.
-const TOLERANCE: f64 = 1.1;
 /// Approximate number of sessions with a running statement in each round.
 const SESSIONS: usize = 9;
 
@@ -61,30 +58,14 @@ pub enum End {
     Stop,
 }
 
-/// A cluster of one build, with the way its nodes end.
-struct Side {
-    end: End,
-    is_older: bool,
-    cluster: Cluster,
-}
-
-impl Side {
-    fn name(&self, role: Role) -> &'static str {
-        match (self.is_older, self.end, role) {
-            (true, _, Role::Owner) => "before: owner",
-            (true, _, Role::Leader) => "before: leader",
-            (true, _, Role::Both) => "before: both",
-            (false, End::Crash, Role::Owner) => "crash: owner",
-            (false, End::Crash, Role::Leader) => "crash: leader",
-            (false, End::Crash, Role::Both) => "crash: both",
-            (false, End::Together, Role::Owner) => "together: owner",
-            (false, End::Together, Role::Leader) => "together: leader",
-            (false, End::Together, Role::Both) => "together: both",
-            (false, End::Stop, Role::Owner) => "stop: owner",
-            (false, End::Stop, Role::Leader) => "stop: leader",
-            (false, End::Stop, Role::Both) => "stop: both",
-        }
-    }
+/// Name of a side in the report.
+fn name(end: End, role: Role) -> &'static str {
+    const NAMES: [[&str; 3]; 3] = [
+        ["crash: owner", "crash: leader", "crash: both"],
+        ["together: owner", "together: leader", "together: both"],
+        ["stop: owner", "stop: leader", "stop: both"],
+    ];
+    NAMES[end as usize][role as usize]
 }
 
 /// How much is measured.
@@ -118,75 +99,43 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Report> {
     let mut report = Report::begin("failover")?;
     let stub = stub().await?;
-    let nodes = || {
-        three_nodes(&stub)
-            .isolated(4 * SESSIONS)
-            .set("libra.scheduler.slots", 4 * SESSIONS)
-    };
     let mut sides = Vec::new();
     for end in &options.ends {
-        let cluster = nodes().binary(libra_binary()?).start().await?;
-        let (end, is_older) = (*end, false);
-        sides.push(Side {
-            end,
-            is_older,
-            cluster,
-        });
-    }
-    if let Some(older) = std::env::var_os("LIBRA_TEST_BIN_BEFORE") {
-        sides.push(Side {
-            end: End::Together,
-            is_older: true,
-            cluster: nodes().binary(older.into()).start().await?,
-        });
+        let nodes = three_nodes(&stub).isolated(4 * SESSIONS);
+        let nodes = nodes.set("libra.scheduler.slots", 4 * SESSIONS);
+        sides.push((*end, nodes.start().await?));
     }
     for turn in 0..options.kills {
-        for side in &mut sides {
+        for (end, cluster) in &mut sides {
             for role in &options.roles {
-                let name = side.name(*role);
+                let name = name(*end, *role);
                 let round = Round {
                     name: format!("{}-{turn}", name.replace(": ", "-")),
                     role: *role,
-                    end: side.end,
+                    end: *end,
                     sessions: SESSIONS,
                     stub: Arc::clone(&stub),
                 };
-                let measured = round.measure(&mut side.cluster).await?;
+                let measured = round.measure(cluster).await?;
                 measured.note(turn, name, &mut report);
             }
         }
     }
     nothing_ran_twice(&stub).await?;
-    for side in &sides {
-        side.cluster.until_registries_equal().await?;
+    for (end, cluster) in &sides {
+        cluster.until_registries_equal().await?;
         for role in &options.roles {
-            let name = side.name(*role);
+            let name = name(*end, *role);
             table::show(name, &mut report);
-            match side.end {
-                _ if side.is_older => {}
+            match end {
                 End::Crash | End::Stop => {
                     table::judge(name, &mut report, Some(MAX_P50_MS), MAX_P99_MS)?;
                 }
-                End::Together => {
-                    let goal = not_slower(&report, *role);
-                    table::judge(name, &mut report, None, goal)?;
-                }
+                End::Together => table::judge(name, &mut report, None, MAX_UNREPORTED_MS)?,
             }
         }
     }
     report.end()
-}
-
-/// The goal for unreported crashes: the p99 of the older build if it was measured, with a
-/// tolerance.
-fn not_slower(report: &Report, role: Role) -> Goal {
-    let before = match role {
-        Role::Owner => "before: owner",
-        Role::Leader => "before: leader",
-        Role::Both => "before: both",
-    };
-    p99(&report.values(RESULT, before))
-        .map_or(MAX_UNREPORTED_MS, |before| Goal::AtMost(before * TOLERANCE))
 }
 
 /// Finds a node with this role.

@@ -1,0 +1,204 @@
+//! Kills drivers, starting applications and coordinators at random, while each session has its own
+//! Spark application.
+//!
+//! Clients append markers to a table on disk. At the end, each marker must be in the table as often
+//! as the state of its statement says. The master must never have had two applications of one
+//! session at the same time, and no application or driver may be left over.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anyhow::Result;
+use reqwest::{Method, RequestBuilder};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::steps::{count_markers, kill_and_restart, pause, try_send, until_progress};
+use super::{Options, Scenario};
+use crate::dice::Dice;
+use crate::harness::{Api, Cluster, Marker, Standalone, Statement, Submit, until_some};
+use crate::kill::targets::Targets;
+use crate::report::Report;
+use crate::scene::NOWHERE;
+
+/// Starting an application takes 30 s on two cores, and longer while others start.
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+/// Allowed overlap of a killed driver and its successor in the master's record: the master notices
+/// the death late.
+const OVERLAP_MS: u64 = 2_000;
+/// Maximum random pause between two kills. The wait for progress comes on top.
+const PAUSE_MS: u64 = 4_000;
+const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
+/// Error classes that a statement may end with if its driver was killed.
+const EXPECTED: [&str; 2] = ["LIBRA_OUTCOME_UNKNOWN", "LIBRA_SESSION_RESET"];
+
+/// Kills drivers, launches and coordinators of sessions with own applications: 100 kills (short: 5).
+#[derive(Debug, clap::Args)]
+pub(super) struct Applications {
+    /// Number of sessions, each with a client that works all the time.
+    #[arg(long, default_value_t = 3)]
+    sessions: u32,
+}
+
+/// The error class of each marker's statement. `None` = it has succeeded.
+type Marks = BTreeMap<String, Option<String>>;
+
+impl Scenario for Applications {
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        let spark = Standalone::start(32, 20).await?;
+        let table = tempfile::tempdir()?;
+        let builder = Cluster::on(NOWHERE).isolated(self.sessions as usize + 2);
+        let mut cluster = spark.configure_cluster(builder).start().await?;
+        let (stop, stopped) = watch::channel(false);
+        let ended = Arc::new(AtomicUsize::new(0));
+        let mut clients = JoinSet::new();
+        for number in 1..=self.sessions {
+            let client = Client {
+                session: format!("s-{number}"),
+                targets: Targets::all(&cluster.apis()),
+                // Spark's writers of one folder delete each other's temporary files.
+                table: table.path().join(number.to_string()).display().to_string(),
+                ended: Arc::clone(&ended),
+            };
+            clients.spawn(client.run(stopped.clone()));
+        }
+        let mut dice = Dice::new(options.seed, 0);
+        let progress = || ended.load(Ordering::Relaxed);
+        for _ in 0..options.count(5, 100) {
+            let before = progress();
+            pause(&mut dice, PAUSE_MS).await;
+            until_progress(before, PROGRESS_WITHIN, progress).await;
+            let node = dice.below(3) + 1;
+            let what = if dice.below(5) < 2 {
+                kill_and_restart(&mut cluster, node, &mut dice, 3_000).await?;
+                "coordinator"
+            } else {
+                let session = format!("s-{}", dice.below(self.sessions.into()) + 1);
+                let shown = cluster.any()?.session(&session).await;
+                let is_ready =
+                    shown.is_ok_and(|it| it.application.is_some_and(|it| it.id.is_some()));
+                // The session may have no driver process right now. Kill a coordinator instead.
+                match spark.kill_driver(&session) {
+                    Ok(()) if is_ready => "driver",
+                    Ok(()) => "launch",
+                    Err(_) => {
+                        cluster.restart(node).await?;
+                        "coordinator during a launch"
+                    }
+                }
+            };
+            report.add(format!("kills: {what}"), 1);
+        }
+        stop.send_replace(true);
+        let mut marks = Marks::new();
+        while let Some(client) = clients.join_next().await {
+            marks.extend(client??);
+        }
+        let files = format!("parquet.`{}/*`", table.path().display());
+        let rows = count_markers(cluster.any()?, "reader", &files, TIME_LIMIT).await?;
+        check_marks(rows, &marks, report);
+        cluster.any()?.close_sessions().await?;
+        if let Err(error) = spark.until_empty(TIME_LIMIT).await {
+            report.broken(format!("left over: {error:#}"));
+        }
+        check_applications(&spark, report).await
+    }
+}
+
+/// Compares the markers in the table with the outcomes of their statements.
+fn check_marks(mut rows: BTreeMap<String, u64>, marks: &Marks, report: &mut Report) {
+    for (marker, error) in marks {
+        match error.as_deref() {
+            None => report.add("inserts: succeeded", 1),
+            Some(class) if EXPECTED.contains(&class) => report.add(format!("inserts: {class}"), 1),
+            Some(class) => report.broken(format!("{marker} ended with {class}")),
+        }
+        report.check_once(marker, rows.remove(marker).unwrap_or(0), error.is_none());
+    }
+    for marker in rows.keys() {
+        report.broken(format!("nobody knows of {marker}"));
+    }
+    report.require("inserts: succeeded", 1);
+}
+
+/// Checks that no session had two applications at the same time.
+async fn check_applications(spark: &Standalone, report: &mut Report) -> Result<()> {
+    let mut ended = spark.view().await?.ended;
+    report.add("applications launched", ended.len());
+    ended.sort_by(|a, b| (&a.name, a.started_ms).cmp(&(&b.name, b.started_ms)));
+    for pair in ended.windows(2) {
+        let [first, second] = pair else { continue };
+        if first.name == second.name
+            && first.started_ms + first.duration_ms > second.started_ms + OVERLAP_MS
+        {
+            report.broken(format!(
+                "{} had {} and {} at once",
+                first.name, first.id, second.id
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Appends markers to its table, one after another.
+struct Client {
+    session: String,
+    targets: Targets,
+    table: String,
+    /// Number of inserts that all clients have ended.
+    ended: Arc<AtomicUsize>,
+}
+
+impl Client {
+    async fn run(self, stopped: watch::Receiver<bool>) -> Result<Marks> {
+        let mut marks = Marks::new();
+        let create = format!(
+            "CREATE TABLE IF NOT EXISTS marks (marker STRING) USING parquet LOCATION '{}'",
+            self.table
+        );
+        while !*stopped.borrow() {
+            let marker = format!("m-{}", Marker::new());
+            let insert = format!("INSERT INTO marks VALUES ('{marker}')");
+            // A new driver does not know the tables of the previous one.
+            let ended = self.statement(&insert).await?;
+            let error = ended.error.map(|error| error.error_class);
+            if error.as_deref() == Some("TABLE_OR_VIEW_NOT_FOUND") {
+                self.statement(&create).await?;
+                continue;
+            }
+            marks.insert(marker, error);
+            self.ended.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(marks)
+    }
+
+    /// Runs a statement exactly once, even if coordinators die meanwhile.
+    async fn statement(&self, code: &str) -> Result<Statement> {
+        let key = format!("key-{}", Marker::new());
+        let path = format!("sessions/{}/statements?wait=5", self.session);
+        let accepted = self.until_answered(|api| {
+            api.request(Method::POST, &path)
+                .header("Idempotency-Key", &key)
+                .json(&Submit::sql(code))
+        });
+        let mut statement = accepted.await?;
+        while !statement.state.has_ended() {
+            let path = format!("statements/{}?wait=5", statement.job_id);
+            statement = self
+                .until_answered(|api| api.request(Method::GET, &path))
+                .await?;
+        }
+        Ok(statement)
+    }
+
+    async fn until_answered(&self, request: impl Fn(&Api) -> RequestBuilder) -> Result<Statement> {
+        let reply = until_some("a coordinator to answer", TIME_LIMIT, || {
+            let api = self.targets.next();
+            let request = request(&api);
+            async move { Ok(try_send(&api, request).await) }
+        });
+        reply.await?.json(&[200, 202])
+    }
+}

@@ -1,0 +1,191 @@
+//! The scenarios of `libra-chaos`. Each injects faults while users work, and then checks Libra's promises.
+//!
+//! A scenario is a struct with its own options that implements [`Scenario`]. It gets the shared [`Options`], uses the
+//! common [`steps`], and fills in a [`Report`].
+//!
+//! **Invariant:** only the report decides the verdict. A scenario that ends with an error does not pass.
+
+mod applications;
+pub mod batches;
+mod cancel;
+mod cluster;
+mod connect;
+mod kill;
+mod lost_servers;
+mod steps;
+pub mod writes;
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use anyhow::{Context, Result};
+use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use futures::future::LocalBoxFuture;
+
+use crate::chaos::{Delay, check};
+use crate::flood::Flood;
+use crate::harness::Marker;
+use crate::report::Report;
+
+/// All scenarios. `--help` shows the first paragraph of each struct's comment.
+const SCENARIOS: &[Entry] = &[
+    entry::<applications::Applications>("applications"),
+    entry::<batches::Batches>("batches"),
+    entry::<cancel::Cancel>("cancel"),
+    entry::<cluster::Cluster>("cluster"),
+    entry::<connect::Connect>("connect"),
+    entry::<kill::Kill>("kill"),
+    entry::<lost_servers::LostServers>("lost-servers"),
+    entry::<cluster::Prove>("prove"),
+    entry::<writes::Writes>("writes"),
+];
+
+const HELP: &str = "\
+Exit codes: 0 = all promises were kept, 1 = a promise was broken, 2 = the run saw too little or ended early.
+
+Needs `libra` and `stub-spark` beside it: cargo build --workspace --bins --features libra-coordinator/failpoints";
+
+/// The options of all scenarios.
+#[derive(Debug, Args)]
+#[group(skip)]
+struct Options {
+    /// A short run.
+    #[arg(long)]
+    short: bool,
+    /// The seed of an earlier run, to repeat its faults and its work [default: random].
+    #[arg(long, env = "LIBRA_TEST_SEED", hide_default_value = true)]
+    #[arg(default_value_t = Marker::new().number() % 1_000_000_000)]
+    seed: u64,
+    /// The size of the run. The description of the scenario says what is counted.
+    #[arg(long, alias = "injections", value_parser = clap::value_parser!(u32).range(1..))]
+    count: Option<u32>,
+    /// Keeps the report in this folder, and the histories and logs that the scenario has.
+    #[arg(long)]
+    report: Option<PathBuf>,
+}
+
+impl Options {
+    /// Chooses the value for a short run or for a full one.
+    fn pick<T>(&self, short: T, full: T) -> T {
+        if self.short { short } else { full }
+    }
+
+    /// The value of `--count`, or the default for a short run or for a full one.
+    fn count(&self, short: usize, full: usize) -> usize {
+        self.count
+            .map_or(self.pick(short, full), |count| count as usize)
+    }
+}
+
+/// A run with faults. The fields are its own command-line options.
+trait Scenario: Args {
+    /// Runs it, and says with [`Report::require`] how much it must have seen. An error makes the run inconclusive.
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()>;
+}
+
+type Running<'a> = LocalBoxFuture<'a, Result<()>>;
+
+/// A scenario with its name.
+struct Entry {
+    name: &'static str,
+    arguments: fn(Command) -> Command,
+    run: for<'a> fn(&'a ArgMatches, &'a Options, &'a mut Report) -> Running<'a>,
+}
+
+const fn entry<S: Scenario>(name: &'static str) -> Entry {
+    Entry {
+        name,
+        arguments: S::augment_args,
+        run: |matches, options, report| {
+            Box::pin(
+                async move { Box::pin(S::from_arg_matches(matches)?.run(options, report)).await },
+            )
+        },
+    }
+}
+
+/// The commands that are not scenarios.
+#[derive(Debug, Subcommand)]
+enum Tool {
+    /// Checks a history file of the scenario `cluster` again.
+    Check {
+        history: PathBuf,
+    },
+    Flood(Flood),
+    /// Holds the packets of a queue. The scenario `cluster` starts it.
+    #[command(hide = true)]
+    Delay(Delay),
+}
+
+fn command() -> Command {
+    let scenarios = SCENARIOS.iter();
+    let scenarios =
+        scenarios.map(|it| (it.arguments)(Options::augment_args(Command::new(it.name))));
+    Tool::augment_subcommands(Command::new("libra-chaos").subcommands(scenarios))
+        .about("Injects faults into real processes of Libra, and checks its promises")
+        .after_help(HELP)
+        .subcommand_value_name("SCENARIO")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+}
+
+/// Runs a scenario for a test, such as `kill --short --seed 3`. Not for `cluster` and `prove`, which restart the program.
+///
+/// # Errors
+/// If the line names no scenario, or has a wrong option.
+pub fn run(line: &str) -> LocalBoxFuture<'_, Result<Report>> {
+    Box::pin(async move {
+        let words = ["libra-chaos"].into_iter().chain(line.split_whitespace());
+        run_scenario(&command().try_get_matches_from(words)?).await
+    })
+}
+
+async fn run_scenario(matches: &ArgMatches) -> Result<Report> {
+    let (name, matches) = matches.subcommand().context("no scenario is named")?;
+    let entry = SCENARIOS.iter().find(|entry| entry.name == name);
+    let entry = entry.with_context(|| format!("{name} is not a scenario"))?;
+    let options = Options::from_arg_matches(matches)?;
+    // Now, because a run that hangs or is killed prints no report.
+    writeln!(io::stdout(), "libra-chaos {name} --seed {}", options.seed)?;
+    let (began, mut report) = (Instant::now(), Report::default());
+    if let Err(error) = (entry.run)(matches, &options, &mut report).await {
+        report.inconclusive(format!("the run has ended early: {error:#}"));
+    }
+    report.note(format!(
+        "seed {}; the run took {:.0?}",
+        options.seed,
+        began.elapsed()
+    ));
+    if let Some(folder) = &options.report {
+        fs::create_dir_all(folder)?;
+        fs::write(folder.join(format!("{name}.txt")), format!("{report}\n"))?;
+    }
+    Ok(report)
+}
+
+/// The program `libra-chaos`.
+///
+/// # Errors
+/// If a report cannot be written, or a command that is not a scenario fails.
+#[tokio::main]
+pub async fn main() -> Result<ExitCode> {
+    let matches = command().get_matches();
+    if !matches.subcommand_name().is_some_and(Tool::has_subcommand) {
+        let report = run_scenario(&matches).await?;
+        writeln!(io::stdout(), "{report}")?;
+        return Ok(report.verdict.exit_code().into());
+    }
+    match Tool::from_arg_matches(&matches)? {
+        Tool::Check { history } => {
+            let row = check(&history)?;
+            writeln!(io::stdout(), "{row}\nverdict: {}", row.verdict)?;
+            return Ok(row.verdict.exit_code().into());
+        }
+        Tool::Flood(flood) => flood.run().await?,
+        Tool::Delay(delay) => delay.run().await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}

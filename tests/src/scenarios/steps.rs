@@ -1,0 +1,67 @@
+//! Steps that several scenarios take.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use reqwest::RequestBuilder;
+
+use crate::dice::Dice;
+use crate::harness::{Api, Cluster, Reply, Submit, sleep_for, until};
+use crate::scene::succeeded;
+
+/// Sleeps for a random time below `max_ms`.
+pub(super) async fn pause(dice: &mut Dice, max_ms: u64) {
+    sleep_for(Duration::from_millis(dice.below(max_ms))).await;
+}
+
+/// Kills a node, and starts it again after a random time below `max_down_ms`.
+pub(super) async fn kill_and_restart(
+    cluster: &mut Cluster,
+    id: u64,
+    dice: &mut Dice,
+    max_down_ms: u64,
+) -> Result<()> {
+    cluster.kill9(id)?;
+    pause(dice, max_down_ms).await;
+    cluster.restart(id).await
+}
+
+/// Waits until `count` exceeds `before`. The wait has a limit, so that kills also hit processes that start.
+pub(super) async fn until_progress(before: usize, limit: Duration, count: impl Fn() -> usize) {
+    let _ = until("progress", limit, || async { Ok(count() > before) }).await;
+}
+
+/// Sends a request. `None` if a client would send it again: there was no response, or one that asks for a retry.
+pub(super) async fn try_send(api: &Api, request: RequestBuilder) -> Option<Reply> {
+    let reply = api.send(request).await.ok()?;
+    (!reply.status.is_server_error() && reply.status != 429).then_some(reply)
+}
+
+/// Counts the rows of a table for each value of its column `marker`.
+pub(super) async fn count_markers(
+    api: &Api,
+    session: &str,
+    table: &str,
+    limit: Duration,
+) -> Result<BTreeMap<String, u64>> {
+    let code = format!(
+        "SELECT CAST(marker AS STRING) AS name, count(*) AS times FROM {table} GROUP BY marker"
+    );
+    let counted = api.run(session, &Submit::sql(code), limit).await?;
+    succeeded(&counted).with_context(|| format!("cannot read {table}"))?;
+    let mut counts = BTreeMap::new();
+    for (page, _) in api.pages(&counted.job_id, 1_000).await? {
+        for row in page.rows.values() {
+            let marker = row.first().and_then(|it| it.as_str());
+            let times = row.get(1).and_then(number).context("no count")?;
+            counts.insert(marker.context("no marker")?.to_owned(), times);
+        }
+    }
+    Ok(counts)
+}
+
+/// Reads a number of a result. It can be a string, because JSON has no integers of 64 bits.
+pub(super) fn number(value: &serde_json::Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
+}
