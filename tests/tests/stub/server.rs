@@ -1,4 +1,5 @@
 //! Tests of the stub's own server: faults of connections and calls, and scheduled events.
+#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::time::{Duration, Instant};
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::otlp::{Collector, SeenSpan, connected};
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, Reply, Statement, Submit, until, until_some};
 use reqwest::Method;
 
+use super::otlp::{Collector, SeenSpan, connected};
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
