@@ -71,12 +71,6 @@ pub struct Work {
     pub run: Duration,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Environment {
-    spark_properties: Vec<(String, String)>,
-}
-
 /// A reader of one Spark UI.
 #[derive(Debug, Clone)]
 pub struct SparkRest {
@@ -184,18 +178,6 @@ impl SparkRest {
             "Spark ran {marker} {counted} times, not {times}"
         );
         Ok(())
-    }
-
-    /// Value of a setting that the server was started with, if any.
-    ///
-    /// # Errors
-    /// If the UI does not respond, or returns something else.
-    pub async fn setting(&self, key: &str) -> Result<Option<String>> {
-        let app = self.application().await?;
-        let environment: Environment = self.get(&format!("/{app}/environment")).await?;
-        let mut settings = environment.spark_properties.into_iter();
-        let found = settings.find(|(name, _)| name == key);
-        Ok(found.map(|(_, value)| value))
     }
 
     /// Scheduling pools of the stages of the ended statement with this marker.

@@ -4,7 +4,7 @@
 //! statement that did not end as expected.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 use reqwest::Method;
@@ -44,19 +44,8 @@ pub struct Tally {
     pub succeeded: usize,
     /// Statements that did not end as expected. Only the first are kept.
     pub wrong: Vec<String>,
-    /// Duration of each request including its retry, in the order of completion.
-    pub took: Vec<Duration>,
     /// Number of statements that each client has completed, successful or not.
     ended: Vec<usize>,
-}
-
-impl Tally {
-    /// Quantile of the request durations, with `share` from 0 to 1.
-    #[must_use]
-    pub fn quantile(&self, share: f64) -> Duration {
-        let seconds: Vec<f64> = self.took.iter().map(Duration::as_secs_f64).collect();
-        Duration::from_secs_f64(crate::figures::quantile(&seconds, share))
-    }
 }
 
 /// Running clients.
@@ -235,7 +224,6 @@ impl Client {
         &self,
         request: impl Fn(&Api) -> reqwest::RequestBuilder,
     ) -> Option<Reply> {
-        let began = Instant::now();
         let mut why = Vec::new();
         for _ in 0..2 {
             let api = self.targets.next();
@@ -255,7 +243,6 @@ impl Client {
                     let mut tally = locked(&self.tally);
                     tally.requests += 1;
                     tally.retried += why.len();
-                    tally.took.push(began.elapsed());
                     return Some(reply);
                 }
                 Ok(reply) => {

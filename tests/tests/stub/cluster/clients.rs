@@ -26,7 +26,7 @@ async fn clients_that_try_twice_count_what_fails_twice() -> Result<()> {
     cluster.restart(1).await?;
     let met = load.finish().await?;
     ensure!(met.wrong.is_empty(), "{:?}", met.wrong);
-    ensure!(met.requests > met.failed.len() && met.quantile(0.5) <= met.quantile(1.0));
+    ensure!(met.requests > met.failed.len());
     nothing_ran_twice(&stub).await
 }
 
