@@ -22,18 +22,18 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.util.Either;
 
 /**
- * The driver of an application that Libra has launched for one of its sessions: a Spark Connect
- * server.
+ * The driver of a Spark application that Libra has launched for one session. It runs a Spark
+ * Connect server.
  *
- * <p>It belongs to Libra from its first step to its last. Before it makes a SparkContext it asks a
- * coordinator whether it is wanted: of several drivers for the same application only the first one
- * is. Then it reports its address. From then on it asks every few seconds, and ends as soon as the
- * answer is no. Where no coordinator answers any more, it ends once nothing runs in it.
+ * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If several
+ * drivers were launched for one application, only the first one may. The driver then reports its
+ * address, and asks again every few seconds. It ends as soon as the answer is no. If no coordinator
+ * answers for a long time, it ends once no statement runs.
  *
- * <p>Arguments: the application's id; the REST addresses of the coordinators, separated by commas;
- * for how many seconds it goes on without them. The secret in {@code SPARK_LIBRA_SECRET} proves
- * that Libra has launched it. It is of no use any more when the first statement runs, because
- * statements can read the environment.
+ * <p>The arguments are: the application's id; the REST addresses of the coordinators, separated by
+ * commas; and the number of seconds for which the driver waits for an answer. The secret in {@code
+ * SPARK_LIBRA_SECRET} proves that Libra has launched the driver. The secret expires before the
+ * first statement runs, because statements can read the environment.
  */
 public final class Application {
   private static final Logger LOG = LoggerFactory.getLogger(Application.class);
@@ -46,7 +46,7 @@ public final class Application {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
   private static final long PAUSE_MS = 500;
 
-  /** From the start of Spark; a driver without executors lacks them from then on. */
+  /** If the driver has no executors this long after Spark's start, it reports that as a problem. */
   private static final long EXECUTORS_WITHIN_MS = 30_000;
 
   /** How long Spark may take to stop. */
@@ -54,7 +54,7 @@ public final class Application {
 
   private final String id;
 
-  /** Tells this process from others that were started for the same application. */
+  /** This id distinguishes this process from others that were launched for the same application. */
   private final String driver = UUID.randomUUID().toString();
 
   private final long patienceMs;
@@ -83,7 +83,7 @@ public final class Application {
     application.hasStarted = true;
     SparkContext context = session.sparkContext();
     while (application.isWanted(application.running(context))) {
-      // The coordinator takes its time to answer, so this is no busy loop.
+      // The coordinator delays its answer, so this loop does not spin.
       if (context.isStopped()) {
         LOG.error("the SparkContext has stopped: this driver is of no use any more");
         Runtime.getRuntime().halt(1);
@@ -93,8 +93,8 @@ public final class Application {
   }
 
   /**
-   * Spark takes seconds to start. Meanwhile the coordinators hear that the process lives, and may
-   * end it.
+   * Sends heartbeats while Spark starts, which takes seconds. Ends the process if Libra no longer
+   * wants it.
    */
   private void showLife() {
     while (!hasStarted) {
@@ -106,8 +106,8 @@ public final class Application {
   }
 
   /**
-   * Starts the server and reports its address; what goes wrong is reported too, and ends the
-   * process.
+   * Starts the server and reports its address. If the start fails, this reports the error and ends
+   * the process.
    */
   private SparkSession serve() throws Exception {
     byte[] random = new byte[32];
@@ -124,8 +124,8 @@ public final class Application {
       SparkVersion.check();
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {
-        // Spark Connect knows the Python of functions only from this variable, and Spark's own
-        // cluster manager passes it to no driver.
+        // Spark Connect finds the Python for user functions only through this variable,
+        // and Spark's standalone cluster manager does not pass it to drivers.
         JdkInternals.setEnvironmentVariable("PYSPARK_PYTHON", python);
       }
       SparkSession session = SparkSession.builder().getOrCreate();
@@ -169,8 +169,8 @@ public final class Application {
   }
 
   /**
-   * How many executors it has. Spark's list has the driver too, which is the executor of a local
-   * master.
+   * Counts the executors. Spark's list includes the driver, which counts as an executor only in
+   * local mode.
    */
   private static int executors(SparkContext context) {
     int listed = context.statusTracker().getExecutorInfos().length;
@@ -198,8 +198,8 @@ public final class Application {
   }
 
   /**
-   * Sends this to the coordinators until one of them answers. Gives up, with null, when none has
-   * answered for long and nothing runs here.
+   * Sends a report until a coordinator answers. Returns null if none has answered for a long time
+   * and no statement runs.
    */
   private Response untilAnswered(Report report) {
     while (true) {
@@ -217,8 +217,8 @@ public final class Application {
   }
 
   /**
-   * Whether a statement runs. Spark's list also has those that have ended, until a client has their
-   * result.
+   * Returns whether a statement runs. Spark also lists ended statements until a client has fetched
+   * their result.
    */
   private static boolean isBusy() {
     try {
@@ -231,7 +231,7 @@ public final class Application {
     }
   }
 
-  /** The answer of the first coordinator that has one; null if none has. */
+  /** Returns the answer of the first coordinator that has one; null if none has. */
   private Response ask(Report report) {
     return coordinators.post("/spark/applications/" + id, report, Response.class);
   }

@@ -50,7 +50,10 @@ import org.slf4j.LoggerFactory;
 public final class BatchDriver {
   private static final Logger LOG = LoggerFactory.getLogger(BatchDriver.class);
 
-  /** The process without which this one has no purpose. {@code libra dev} sets it. */
+  /**
+   * The environment variable with the id of a process. This driver ends when that process ends.
+   * {@code libra dev} sets it.
+   */
   private static final String PARENT = "SPARK_LIBRA_PARENT";
 
   /**
@@ -63,17 +66,17 @@ public final class BatchDriver {
   private static final String JAVA_OPTIONS = "SPARK_SUBMIT_OPTS";
 
   /**
-   * Without an answer for this long, a driver that may not run the batch yet ends. Libra then
+   * A driver that is not admitted yet ends if no coordinator answers for this long. Libra then
    * launches another one.
    */
   private static final long ADMISSION_WITHIN_MS = TimeUnit.MINUTES.toMillis(10);
 
-  /** How long the end of a program waits for a coordinator. */
+  /** How long the driver keeps trying to report that the program has ended. */
   private static final long REPORT_WITHIN_MS = TimeUnit.DAYS.toMillis(7);
 
   /**
-   * How long the end of a program waits until all nodes that should have its log do have it. After
-   * that, one node suffices: Libra then makes the other copies itself.
+   * How long the driver tries to copy the log to all its nodes before it reports the program's end.
+   * After that, one node is enough, and Libra makes the other copies itself.
    */
   private static final long COPY_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
 
@@ -115,14 +118,14 @@ public final class BatchDriver {
                 folder, plugin() + ":" + sparkHome() + "/jars/*", BatchDriver.class, next);
     coordinators =
         new Coordinators(addresses, System.getenv().getOrDefault(Coordinators.SECRET, ""));
-    log = new BatchLog(BatchProgram.log(folder), path, coordinators);
+    log = new BatchLog(BatchProgram.logFile(folder), path, coordinators);
   }
 
   public static void main(String[] args) throws Exception {
     boolean isReplacement = args.length > 2;
     BatchDriver driver =
         new BatchDriver(args[0], List.of(args[1].split(",")), isReplacement ? args[2] : null);
-    driver.program = BatchProgram.ofKilledDriver(driver.folder);
+    driver.program = BatchProgram.startedByEarlierDriver(driver.folder);
     driver.inBackground("libra-parent", driver::endWithParent);
     // The killed driver may have been admitted. Then nobody else can report the end of its program.
     long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
@@ -130,7 +133,7 @@ public final class BatchDriver {
     if (admission == null) {
       LOG.warn("no coordinator has answered");
       driver.stop();
-      driver.watchdog.release();
+      driver.watchdog.stop();
       System.exit(0);
     }
     if (!admission.wanted()) {
@@ -140,7 +143,7 @@ public final class BatchDriver {
       driver.leave();
       System.exit(0);
     }
-    driver.log.follow(admission);
+    driver.log.updateFrom(admission);
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
     driver.inBackground("libra-log", driver::copyLog);
     driver.inBackground("libra-reports", driver::reportUntilEnd);
@@ -150,7 +153,9 @@ public final class BatchDriver {
   }
 
   /**
-   * @param submit what to run, unless an earlier driver has started it
+   * Runs the program and reports its end.
+   *
+   * @param submit what to run; ignored if an earlier driver has started the program
    */
   private void run(Command submit) throws InterruptedException {
     Outcome end;
@@ -160,19 +165,19 @@ public final class BatchDriver {
       }
       end = endOf(program == null ? STOPPED : program.await());
     } catch (IOException | IllegalArgumentException | SparkVersion.MismatchException error) {
-      // An illegal argument is a path, a URL or a variable that this machine cannot have.
+      // An IllegalArgumentException means that a path, URL or variable is not valid here.
       LOG.error("the program did not start", error);
       end = new Outcome(1, List.of("the program did not start: " + error.getMessage()));
     }
     boolean isWanted = true;
     long since = Clock.now();
     while (isWanted && Clock.now() - since < REPORT_WITHIN_MS) {
-      boolean isCopied = log.length() == 0 || log.send();
+      boolean isCopied = log.lengthToStore() == 0 || log.send();
       if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
         // The answer to this report names the nodes that can take the log now.
         Response answer = send(report("running"));
         if (answer != null && answer.wanted()) {
-          log.follow(answer);
+          log.updateFrom(answer);
           Clock.sleep(LOG_PAUSE_MS);
           continue;
         }
@@ -182,14 +187,14 @@ public final class BatchDriver {
       isWanted = answer == null || answer.wanted();
       if (isWanted) {
         if (answer != null) {
-          log.follow(answer);
+          log.updateFrom(answer);
         }
         Clock.sleep(PAUSE_MS);
       }
     }
     hasEnded = true;
     if (isWanted) {
-      watchdog.release();
+      watchdog.stop();
     } else {
       leave();
     }
@@ -200,8 +205,8 @@ public final class BatchDriver {
    * files, a replacement would start the program again.
    */
   private void leave() {
-    watchdog.release();
-    BatchProgram.clean(folder);
+    watchdog.stop();
+    BatchProgram.deleteFiles(folder);
   }
 
   /** Starts the program, unless it must stop before that. */
@@ -216,9 +221,9 @@ public final class BatchDriver {
     for (Download file : submit.files()) {
       download(file, work.resolve(file.name()));
     }
-    Path conf = BatchProgram.conf(folder, submit.conf());
+    Path conf = BatchProgram.writeConf(folder, submit.conf());
     for (String note : submit.notes()) {
-      BatchProgram.note(folder, note);
+      BatchProgram.appendToLog(folder, note);
     }
     Map<String, String> environment = new TreeMap<>(submit.environment());
     environment.put("SPARK_HOME", sparkHome());
@@ -229,15 +234,15 @@ public final class BatchDriver {
           sparkSubmit(
               conf, List.of("--master", "local", "--class", BatchFiles.class.getName(), PLUGIN));
       fetch.addAll(missing);
-      BatchProgram.prepare(folder, fetch, environment, () -> isStopped);
+      BatchProgram.runSetupCommand(folder, fetch, environment, () -> isStopped);
     }
     List<String> command = sparkSubmit(conf, files.arguments());
     environment.put(BatchAgent.USER, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
-    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.write(folder.resolve("agent.jar")));
+    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.writeJar(folder.resolve("agent.jar")));
     synchronized (isDone) {
-      // A batch that was cancelled while its files came must not start any more.
+      // The batch may have been cancelled during the downloads. Then the program must not start.
       if (!isStopped) {
         program = BatchProgram.start(folder, command, environment);
       }
@@ -251,7 +256,7 @@ public final class BatchDriver {
     return command;
   }
 
-  /** Returns without the file if the batch must stop. */
+  /** Downloads a file, with retries. Returns without the file if the batch must stop. */
   private void download(Download file, Path to) throws IOException, InterruptedException {
     int failures = 0;
     while (!isStopped) {
@@ -293,7 +298,7 @@ public final class BatchDriver {
   private record Outcome(Integer exitCode, List<String> error) {}
 
   private Outcome endOf(int exitCode) {
-    if (exitCode == BatchProgram.LOST) {
+    if (exitCode == BatchProgram.UNKNOWN_EXIT_CODE) {
       return new Outcome(
           null,
           List.of("its process has vanished. Look at what it has written before you run it again"));
@@ -302,12 +307,12 @@ public final class BatchDriver {
         exitCode, exitCode == 0 ? null : FailureLines.of(log.lastLines(MAX_LAST_BYTES)));
   }
 
-  /** Tells Libra that the program runs, and ends it when Libra does not want it any more. */
+  /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */
   private void reportUntilEnd() {
     while (!hasEnded) {
-      // The answer takes up to two seconds, so this is no busy loop.
+      // The coordinator delays its answer by up to two seconds, so this loop does not spin.
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
-      log.follow(answer);
+      log.updateFrom(answer);
       if (answer.stop() || !answer.wanted()) {
         stop();
       }
@@ -318,12 +323,15 @@ public final class BatchDriver {
   private void copyLog() {
     while (!hasEnded) {
       log.send();
-      log.keepShort();
+      log.truncateIfTooLong();
       Clock.sleep(LOG_PAUSE_MS);
     }
   }
 
-  /** {@code libra dev} leaves nothing behind, however it ends. */
+  /**
+   * Ends the batch when the parent process has ended, so that {@code libra dev} leaves no process
+   * behind.
+   */
   private void endWithParent() {
     String parent = System.getenv(PARENT);
     while (parent == null || ProcessHandle.of(Long.parseLong(parent)).isPresent()) {
@@ -339,13 +347,13 @@ public final class BatchDriver {
       isStopped = true;
     }
     if (program != null) {
-      program.end();
+      program.terminate();
     }
   }
 
   /**
-   * The cluster manager wants this process to end. If the time does not suffice for the report, the
-   * next driver sends it.
+   * Stops the program because the cluster manager ends this process. If there is no time left to
+   * report that, the next driver reports it.
    */
   private void stopOnSignal() {
     if (isDone.getCount() == 0) {
@@ -372,14 +380,14 @@ public final class BatchDriver {
         progress.uiUrl(),
         outcome.exitCode(),
         outcome.error(),
-        log.written(),
-        log.copies(),
+        log.bytesWritten(),
+        log.nodesWithFullCopy(),
         progress.usage(),
         progress.reads(),
         progress.writes());
   }
 
-  /** Returns null if no coordinator answers. */
+  /** Sends a report once. Returns null if no coordinator answers. */
   private Response send(Report report) {
     return coordinators.post(path, report, Response.class);
   }
@@ -403,12 +411,12 @@ public final class BatchDriver {
     started.start();
   }
 
-  /** The path of this plug-in's jar. */
+  /** Returns the path of this plug-in's jar. */
   static String plugin() {
     return jarOf(BatchDriver.class).toString();
   }
 
-  /** The folder of the Spark installation on this machine. */
+  /** Returns the folder of the Spark installation on this machine. */
   static String sparkHome() {
     String home = System.getenv("SPARK_HOME");
     return home == null ? jarOf(ObjectMapper.class).getParent().getParent().toString() : home;

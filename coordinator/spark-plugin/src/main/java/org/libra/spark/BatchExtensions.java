@@ -16,8 +16,9 @@ import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
 /**
- * Puts into the program of a batch what lets it share tables with everybody else. Spark calls it
- * for the first session, because {@link BatchPlugin} adds it to {@code spark.sql.extensions}.
+ * Installs the rules that let the program of a batch share tables safely with other programs. Spark
+ * calls this class for the first session, because {@link BatchPlugin} adds it to {@code
+ * spark.sql.extensions}.
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** The setting with the name of the batch's user. */
@@ -32,7 +33,8 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
         .foreach(
             context -> {
               String user = context.conf().get(USER, null);
-              // Before the other rules, because one of them replaces current_user().
+              // These rules must come first, because a later rule replaces current_user() by its
+              // value.
               extensions.injectHintResolutionRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(
@@ -43,7 +45,10 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     return BoxedUnit.UNIT;
   }
 
-  /** Most threads inherit the user from {@code BatchAgent}. Those of Java's common pool do not. */
+  /**
+   * Sets the batch's user in the thread that analyzes a plan. Most threads inherit the user from
+   * {@code BatchAgent}, but those of Java's common pool do not.
+   */
   private static final class UserInThread extends Rule<LogicalPlan> {
     private final String user;
 
@@ -69,11 +74,11 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
       try {
-        RequiredRights needs = new RequiredRights(session, Grants.present());
+        RequiredRights needs = new RequiredRights(session, Grants.current());
         needs.add(plan, Caller.current());
-        BatchListener.noteTables(needs.reads(), needs.writes());
+        BatchListener.recordTables(needs.reads(), needs.writes());
       } catch (RuntimeException | LinkageError error) {
-        // No rights are checked here, so the program must not fail because of this.
+        // The list of tables only serves the history, so an error here must not fail the program.
         LOG.warn("the history may lack tables that this batch uses", error);
       }
       return plan;

@@ -34,7 +34,9 @@ public final class BatchPlugin implements SparkPlugin {
         return Map.of();
       }
 
-      /** Gets the lines of {@link ExecutorOutput}. */
+      /**
+       * Prints a line that {@link ExecutorOutput} has sent, so that it appears in the batch's log.
+       */
       @Override
       public Object receive(Object line) {
         System.err.println(line);

@@ -32,30 +32,25 @@ import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
 /**
- * Puts each statement into the pool of Spark's own scheduler that its request names in the header
- * {@code libra-pool}, and keeps it there.
+ * Intercepts each call to the Spark Connect server, and applies the pool, the user and the rights
+ * that Libra has sent with it. {@link LibraExtensions} installs the rules for plans.
  *
- * <p>Spark Connect starts a statement's execution thread inside {@code onHalfClose}, and that
- * thread inherits the local properties of the one that starts it. So the property is set just
- * around that call. It is cleared for requests without the header too: a thread of the server's own
- * pool may have been started, and so have inherited it, at the wrong moment.
+ * <p><b>Pool.</b> The header {@code libra-pool} names a pool of Spark's scheduler. Spark Connect
+ * starts a statement's thread inside {@code onHalfClose}, and the new thread inherits the local
+ * properties of the calling thread. So this class sets the pool just around that call. It clears
+ * the pool for requests without the header, because a gRPC thread may have inherited one.
  *
- * <p>Just before each job Spark copies every {@code spark…} setting of the session over the local
- * properties. A session that sets one of {@link #JOB_PROPERTIES} would change the pool, or the tags
- * by which statements are cancelled, of everything that runs in it. So these keys become static
- * settings: Spark itself then refuses them in a session, however they are set.
+ * <p>Before each job, Spark copies the session's settings over the local properties. A session that
+ * set one of {@link #JOB_PROPERTIES} could change its pool, or the tags by which statements are
+ * cancelled. So this class makes these keys static settings, which Spark refuses in a session.
  *
- * <p>The header {@code libra-user} names the statement's user. {@code current_user()} gives that
- * name, on a server that many users share and inside of views too. It travels to the execution
- * thread as the pool does.
+ * <p><b>User.</b> The header {@code libra-user} names the user that {@code current_user()} returns,
+ * also inside views. The name reaches the statement's thread in the same way as the pool.
  *
- * <p>{@link LibraExtensions} puts into Spark what keeps the users of one server apart.
- *
- * <p>It also makes cancelling a write exact. Spark Connect interrupts the thread of an operation.
- * That interrupt can get lost, or hit after the rows were committed, and the answer is the same. So
- * each operation's jobs are a job group, and a request to interrupt it with the header {@code
- * libra-cancel-jobs} cancels that group instead, with the jobs to come: either a job fails and
- * nothing is written, or the operation ends as if nobody had cancelled it.
+ * <p><b>Cancelling.</b> Spark Connect cancels an operation by interrupting its thread. The client
+ * then cannot tell whether a write was committed. So the jobs of each operation form a job group,
+ * and an interrupt with the header {@code libra-cancel-jobs} cancels that group instead. Then
+ * either a job fails and nothing is written, or the operation ends normally.
  */
 final class ConnectInterceptor implements ServerInterceptor {
   private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
@@ -73,7 +68,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   private static final Metadata.Key<String> BEHIND =
       Metadata.Key.of(Protocol.BEHIND_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
   private static final String POOL = "spark.scheduler.pool";
-  private static final String GROUP = Driver.JOB_GROUP;
+  private static final String GROUP = Driver.JOB_GROUP_PROPERTY;
 
   /** The local properties that Spark 4 sets for its own jobs. Libra has the same list. */
   private static final List<String> JOB_PROPERTIES =
@@ -94,7 +89,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           "spark.streaming.internal.batchTime",
           "spark.streaming.internal.outputOpId");
 
-  /** The SparkContext whose settings have none of these keys any more. */
+  /** The SparkContext from whose settings {@link #JOB_PROPERTIES} were already removed. */
   private static volatile SparkContext cleaned;
 
   /** Called once, when the Connect server starts. */
@@ -107,7 +102,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   public <Q, A> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
     if (Driver.hasStopped()) {
-      call.close(Driver.STOPPED, new Metadata());
+      call.close(Driver.CONTEXT_STOPPED, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CallsFromLibra.HEADER)) {
@@ -136,7 +131,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        if (RightsCheck.refuses(call, message, caller)) {
+        if (RightsCheck.closeIfDenied(call, message, caller)) {
           isRefused = true;
           return;
         }
@@ -146,10 +141,10 @@ final class ConnectInterceptor implements ServerInterceptor {
         } else if (cancelJobs && message instanceof InterruptRequest) {
           InterruptRequest request = (InterruptRequest) message;
           cancel(request.getOperationId());
-          // Interrupts nothing: no operation has this id.
+          // Spark gets an id that no operation has, so it interrupts no thread.
           message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
         }
-        if (SessionStates.note(message)) {
+        if (SessionStates.recordOrRefuse(message)) {
           isRefused = true;
           call.close(
               Status.UNAVAILABLE.withDescription("the session moves to another server"),
@@ -168,10 +163,10 @@ final class ConnectInterceptor implements ServerInterceptor {
         try {
           hasRules = LibraExtensions.install();
         } catch (LinkageError error) {
-          Errors.closeAsUnfit(call, error);
+          Errors.closeWithLinkageError(call, error);
           return;
         }
-        if (!hasRules && Grants.present().bind(caller)) {
+        if (!hasRules && Grants.current().isEnforcedFor(caller)) {
           call.close(
               Status.FAILED_PRECONDITION.withDescription("Libra's rules are not in Spark yet"),
               new Metadata());
@@ -205,7 +200,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     }
   }
 
-  /** Makes this thread work for that user; null: for the one that Spark runs as. */
+  /** Sets the user of this thread. Null means the user that runs Spark. */
   private static void act(String user) {
     if (user == null) {
       CurrentUserContext.CURRENT_USER().remove();
@@ -226,7 +221,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       context.get().setLocalProperty(GROUP, group);
       context
           .get()
-          .setLocalProperty(Driver.STARTED, isCall ? String.valueOf(System.nanoTime()) : null);
+          .setLocalProperty(
+              Driver.OPERATION_START_PROPERTY, isCall ? String.valueOf(System.nanoTime()) : null);
     }
   }
 

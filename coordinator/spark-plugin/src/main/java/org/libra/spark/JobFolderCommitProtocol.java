@@ -55,10 +55,13 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private static final long serialVersionUID = 1;
   private static final Logger LOG = LoggerFactory.getLogger(JobFolderCommitProtocol.class);
 
-  /** The N of {@code _temporary/N}. */
+  /** The Hadoop setting that gives the number N in the folder name {@code _temporary/N}. */
   private static final String FOLDER_NUMBER = "mapreduce.job.application.attempt.id";
 
-  /** Commits that delete files wait for the others of their table, and hold them up. */
+  /**
+   * The commit locks of this server. A commit that deletes files locks its table exclusively, and
+   * all other commits share the lock.
+   */
   private static final TableLocks COMMITS = new TableLocks();
 
   private final String jobId;
@@ -68,7 +71,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   /** The folders that an OVERWRITE replaces. */
   private final transient List<Path> replaced = new ArrayList<>();
 
-  /** Null for a committer that does not share its folder. */
+  /**
+   * Hadoop's committer for this job. It is null if the job uses another kind of committer, such as
+   * one for an object store.
+   */
   private transient FileOutputCommitter committer;
 
   /** The lock between servers. Null, except during the commit. */
@@ -83,14 +89,17 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * What tasks get. Executors need not have the plug-in: Spark's own class finds the folder's
-   * number in the settings of the job.
+   * Sends Spark's own class to the tasks instead of this one, so executors do not need the plug-in.
+   * The tasks find their folder's number in the settings of the job.
    */
   private Object writeReplace() {
     return new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
   }
 
-  /** Called before {@code setupJob} for what an OVERWRITE replaces. */
+  /**
+   * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Folders are
+   * only noted here, and deleted at the commit.
+   */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
     // Spark deletes a link, and not the files that it points to.
@@ -108,8 +117,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
     if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
-      // Its tasks may write into the table, and it may commit what a dead job has left. So all goes
-      // now, as in Spark.
+      // This committer may write directly into the table, or commit files of a dead job. So the old
+      // files are deleted now, as in plain Spark.
       for (Path folder : replaced) {
         beforeStep();
         TableVersions.change(
@@ -126,8 +135,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     // with the old ones.
     conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
     committer = (FileOutputCommitter) super.setupCommitter(context);
-    // Before Hadoop's committer would create it, which fails if another job removes the folder
-    // above it.
+    // Create the folder here, with retries. Hadoop's committer would fail if another job removed
+    // the parent folder at that moment.
     orThrow(() -> folder(context).create());
     return committer;
   }
@@ -142,8 +151,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     SaveMode mode = SaveModeAtCommit.of(job.getConfiguration());
     boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
-    TableLocks.Side side = COMMITS.side(table, isExclusive);
-    side.take();
+    TableLocks.Handle handle = COMMITS.handle(table, isExclusive);
+    handle.take();
     try {
       lock = takeLock(job, isExclusive);
       orThrow(() -> commitUnderLock(job, tasks, mode));
@@ -152,11 +161,12 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         lock.release();
         lock = null;
       }
-      side.release();
+      handle.release();
     }
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
-      // Until the catalog has the table, the job's folder shows that the files belong to no table.
+      // Keep the job's folder until the catalog has the table. If the server dies earlier, the
+      // folder marks the files as leftovers.
       command.atEnd(() -> removeFolders(job));
     } else {
       removeFolders(job);
@@ -169,7 +179,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
     try {
-      return FileSystemLock.take(table, files(job), new Path(table, JobFolder.ALL), isExclusive);
+      return FileSystemLock.take(
+          table, files(job), new Path(table, JobFolder.PARENT_NAME), isExclusive);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     } catch (InterruptedException error) {
@@ -181,7 +192,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode)
       throws IOException {
     JobFolder folder = folder(job);
-    folder.check();
+    folder.checkNotDeleted();
     checkLocks("nothing was written: ");
     Path root = new Path(table);
     boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
@@ -205,8 +216,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Removes a folder that an OVERWRITE replaces. It stays if a job writes into it, as this one does
-   * into the table's.
+   * Empties and removes a folder that an OVERWRITE replaces. The folder stays if it holds the
+   * unfinished files of a job.
    */
   private void clear(Path folder, JobContext job) throws IOException {
     FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
@@ -215,7 +226,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * The table's folder, and those of its partitions elsewhere. They may belong to other tables too.
+   * Returns the table's folder, and the folders of written partitions that lie outside it. Such
+   * folders may belong to other tables too.
    */
   @SuppressWarnings("unchecked")
   private Set<Path> changedFolders(Seq<TaskCommitMessage> tasks) {
@@ -236,7 +248,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private void checkLocks(String consequence) {
     try {
       if (lock != null) {
-        lock.check();
+        lock.checkStillHeld();
       }
       LockedCommand command = LockedCommand.current();
       if (command != null) {
@@ -252,8 +264,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Hadoop's committer reports progress to its job before it moves each file. That is when the
-   * locks are checked.
+   * A job context that checks the locks before each file is moved. It relies on Hadoop's committer,
+   * which reports progress before each move.
    */
   private final class CheckedJob extends JobContextImpl implements Progressable {
     CheckedJob(JobContext job) {
@@ -286,8 +298,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Spark replaces partitions through the file system of this path. During the commit, that one
-   * checks the locks.
+   * Returns Spark's staging folder. During the commit, the returned path has a file system that
+   * checks the locks, because Spark replaces partitions through it.
    */
   @Override
   @SuppressWarnings("serial")
@@ -306,7 +318,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   @Override
   public void abortJob(JobContext job) {
     if (committer == null) {
-      // Its tasks may have published files.
+      // The tasks of this committer may already have published files, so the table gets a new
+      // version.
       TableVersions.change(
           Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
     } else {
@@ -322,14 +335,18 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return new JobFolder(committer.getJobAttemptPath(job), job.getConfiguration());
   }
 
-  /** The rows are in the table, or the job has failed already: what is left only takes space. */
+  /**
+   * Removes the job's temporary folders. An error is only logged, because leftovers do not change
+   * the table.
+   */
   private void removeFolders(JobContext job) {
     try {
       folder(job).remove();
       files(job).delete(stagingDir(), true);
       if (replacesPartitions) {
-        // The job's folder was below the staging folder, but its lock was here.
-        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.ALL));
+        // The job's folder was inside the staging folder, but its lock was in the table's
+        // _temporary folder.
+        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.PARENT_NAME));
       }
     } catch (IOException error) {
       LOG.warn("cannot remove the temporary files of a write to {}", table, error);
@@ -352,7 +369,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         });
   }
 
-  /** Spark's methods declare no exceptions. */
+  /**
+   * Wraps an IOException, because the methods of Spark that this class overrides declare no
+   * exceptions.
+   */
   private static <T> T orThrow(FileQuestion<T> question) {
     try {
       return question.ask();

@@ -26,35 +26,38 @@ import scala.Option;
 import scala.runtime.BoxedUnit;
 
 /**
- * Puts into Spark what several users of one server need: rules for their plans, and settings that
- * no session can change.
+ * Installs in Spark what a server with several users needs: rules for their plans, and settings
+ * that no session can change.
  */
 final class LibraExtensions {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
 
   /**
-   * Spark does not count what Parquet's vectored reads read. Without the numbers no pool could
-   * limit them.
+   * The setting for Parquet's vectored reads. The plug-in turns them off, because Spark does not
+   * count their bytes, and pools could not limit them.
    */
   private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
 
-  /** Those that have the rules already. All sessions of a server share them. */
+  /**
+   * The extensions object in which the rules are already installed. All sessions of a server share
+   * it.
+   */
   private static SparkSessionExtensions last;
 
   private LibraExtensions() {}
 
   /**
-   * Installs everything, once for each server. To be called before a request can make a session:
-   * the sessions of clients take over the settings of the SparkContext, and the rules of the first
+   * Installs the rules and settings, once for each server. Call this before a request can create a
+   * session: new sessions copy the settings of the SparkContext, and the rules of the first
    * session.
    *
-   * @return whether the rules are in Spark. Without them nobody's rights can be checked
+   * @return whether the rules are installed. Without them, no rights can be checked
    */
   static synchronized boolean install() {
     Option<SparkSession> first = SparkSession.getDefaultSession();
     if (first.isDefined() && first.get().extensions() != last) {
       installForServer(first.get().extensions(), first.get().sparkContext());
-      // Only now, so that a failure above does not count as an installation.
+      // This is set last, so that a failed installation is tried again.
       last = first.get().extensions();
     }
     return first.isDefined();
@@ -63,8 +66,8 @@ final class LibraExtensions {
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     showEarlierName(context.conf());
-    Operations.count(context);
-    Profiles.collect(context);
+    Operations.startListening(context);
+    Profiles.startListening(context);
     extensions.injectParser(
         (session, parser) -> GrantStatements.addTo(parser, (SparkSession) session));
     extensions.injectCheckRule(
@@ -82,8 +85,8 @@ final class LibraExtensions {
   }
 
   /**
-   * Installs what the program of a batch needs. It works for one user, but its tables are those of
-   * everybody.
+   * Installs what the program of a batch needs. The program has only one user, but it shares its
+   * tables with other programs.
    */
   static synchronized void installForBatch(
       SparkSessionExtensions extensions, SparkContext context) {
@@ -110,10 +113,13 @@ final class LibraExtensions {
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
   }
 
-  /** The rules with which a program sees what others write, and does not harm their writes. */
+  /**
+   * Installs the rules that let a program see the writes of others, and keep it from harming them.
+   */
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
-    // Before the others, because it may put them off until the statement has its locks.
+    // This rule comes before the following ones, because it may delay them until the statement has
+    // its locks.
     extensions.injectPlanNormalizationRule(session -> new TableLockRule((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());
@@ -125,7 +131,8 @@ final class LibraExtensions {
     extensions.injectPlanNormalizationRule(
         session -> FreshFileLists.beforeExecution((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new UserInPlan((SparkSession) session));
-    // After the others, because it needs the plan as Spark's cache sees it.
+    // This rule comes last, because it needs the plan in the form in which Spark's cache compares
+    // it.
     extensions.injectPlanNormalizationRule(session -> new FreshCachedRows((SparkSession) session));
   }
 }

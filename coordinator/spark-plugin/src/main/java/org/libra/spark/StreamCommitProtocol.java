@@ -22,7 +22,9 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
     table = path;
   }
 
-  /** What tasks get: executors need not have the plug-in. */
+  /**
+   * Sends Spark's own class to the tasks instead of this one, so executors do not need the plug-in.
+   */
   private Object writeReplace() {
     return new ManifestFileCommitProtocol(jobId, table);
   }

@@ -60,7 +60,7 @@ class LibraInterceptorTest {
    * the call was closed.
    */
   private static List<String> ask(String version, String... keys) {
-    Operations.takeMissing();
+    Operations.takeMissingRights();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
     headers.put(CallsFromLibra.HEADER, version);

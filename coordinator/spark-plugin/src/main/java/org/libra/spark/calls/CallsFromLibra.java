@@ -26,10 +26,10 @@ import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.Status;
 
 /**
- * Answers a call that Libra makes to this plug-in. Spark does not see it.
+ * Answers the calls that a coordinator makes to this plug-in. Spark does not see them.
  *
- * <p>It comes as a call that reads or sets a setting, with the header {@link #HEADER}. Libra passes
- * no such header on from its clients.
+ * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link #HEADER}.
+ * Coordinators remove that header from the requests of clients. {@link Protocol} lists the calls.
  */
 public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
   public static final Metadata.Key<String> HEADER =
@@ -91,7 +91,7 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       LOG.error("cannot answer Libra", error);
       call.close(Status.INTERNAL.withDescription(error.toString()), new Metadata());
     } catch (LinkageError error) {
-      Errors.closeAsUnfit(call, error);
+      Errors.closeWithLinkageError(call, error);
     }
   }
 
@@ -112,7 +112,7 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.next().map(Json::write).orElse("");
       case Protocol.OBJECT_KEY ->
           Json.write(CatalogObject.describe(Json.read(argument, GrantMessages.Grant.class)));
-      case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissing());
+      case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY ->
           SessionStates.changes(Json.read(argument, SessionMessages.ChangesRequest.class));
       default -> throw new IllegalArgumentException("unknown key: " + key);

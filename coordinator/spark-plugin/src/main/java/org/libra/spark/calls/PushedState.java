@@ -5,15 +5,17 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.StateUpdate;
 
 /**
- * What Libra has told this server, with its revision.
+ * The pools and rights that Libra has pushed to this server, with their revision.
  *
  * <p>Each statement names the revision that it relies on. If the server has an older one, it
- * refuses the statement, and Libra sends the present state first.
+ * refuses the statement. Libra then pushes the current state, and sends the statement again.
  */
 public final class PushedState {
   /**
-   * @param clock time of Libra's registry, in milliseconds since the Unix epoch
-   * @param index place in its log
+   * The position of a change in Libra's registry.
+   *
+   * @param clock the registry's time, in milliseconds since the Unix epoch
+   * @param index the index in the registry's log
    */
   private record Revision(long clock, long index) {
     static final Revision NONE = new Revision(0, 0);
@@ -41,11 +43,17 @@ public final class PushedState {
 
   private PushedState() {}
 
+  /**
+   * Returns whether this server lacks the named revision, or has a new SparkContext without pools.
+   */
   public static boolean isBehind(String named, SparkContext present) {
     return context != present || revision.isBefore(Revision.parse(named));
   }
 
-  /** Takes over a newer state. Returns the revision that this server has now. */
+  /**
+   * Applies a pushed state, unless this server already has a later one. Returns the revision that
+   * the server has now.
+   */
   static synchronized String update(StateUpdate state, SparkContext present) {
     Revision sent = Revision.parse(state.revision());
     if (context != present || revision.isBefore(sent)) {

@@ -13,8 +13,8 @@ final class SchedulerPools {
   private SchedulerPools() {}
 
   /**
-   * Creates the pools that are missing, and changes the others. Those that Libra does not name
-   * stay.
+   * Creates missing pools and updates existing ones. Pools that Libra does not name stay as they
+   * are.
    */
   static void update(List<StateUpdate.Pool> pools, SparkContext context) {
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {

@@ -6,21 +6,29 @@ import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
 /**
- * What this server's SparkContext says: whether it lives, and which operation a thread works for.
+ * Reads the state of this server's SparkContext: whether it has stopped, and which operation the
+ * current thread works for.
  */
 public final class Driver {
   /**
-   * The local property with the operation's id. Threads inherit it from the one that starts them.
+   * The local property that holds the id of a thread's operation. A new thread inherits it from its
+   * parent.
    */
-  public static final String JOB_GROUP = "spark.jobGroup.id";
+  public static final String JOB_GROUP_PROPERTY = "spark.jobGroup.id";
 
-  /** Clients do not repeat a call that ends so. Libra knows the text. */
-  public static final Status STOPPED =
+  /**
+   * The status of all calls after the SparkContext has stopped. Clients do not retry it, and
+   * coordinators recognize its text.
+   */
+  public static final Status CONTEXT_STOPPED =
       Status.FAILED_PRECONDITION.withDescription(
           "the SparkContext of this server has stopped: Spark must be restarted");
 
-  /** When the operation of a thread began, by {@link System#nanoTime}. Threads inherit it too. */
-  public static final String STARTED = "libra.operation.started";
+  /**
+   * The local property that holds the start time of a thread's operation, as a value of {@link
+   * System#nanoTime}.
+   */
+  public static final String OPERATION_START_PROPERTY = "libra.operation.started";
 
   /** Spark's local property with the id of the streaming query that a thread works for. */
   private static final String STREAM = "sql.streaming.queryId";
@@ -30,40 +38,46 @@ public final class Driver {
   private Driver() {}
 
   /**
-   * Whether the SparkContext has stopped. The process and its port can outlive it, for example when
-   * memory ran out. No statement succeeds then, and Spark Connect answers with errors that say
-   * nothing.
+   * Returns whether the SparkContext has stopped. The process and its port can outlive it, for
+   * example when memory ran out. No statement succeeds then, and Spark Connect answers with errors
+   * that say nothing.
    */
   public static boolean hasStopped() {
     if (last == null || last.isStopped()) {
-      // There may be a new one: this server can be a part of an application.
+      // An application that embeds this server may have created a new SparkContext.
       last = SparkContext$.MODULE$.getActive().getOrElse(() -> last);
     }
     return last != null && last.isStopped();
   }
 
-  /** The operation that this thread works for; empty if there is none. */
-  public static String operation() {
-    String group = property(JOB_GROUP);
+  /** Returns the operation that this thread works for; empty if there is none. */
+  public static String operationId() {
+    String group = localProperty(JOB_GROUP_PROPERTY);
     return group == null ? "" : group;
   }
 
   /**
-   * Like {@link #operation}, but only for one request of a client. A streaming query and the
-   * program of a batch keep their job group for many statements, so for them it is empty.
+   * Returns the operation's id if this thread works for a single request of a client. Returns an
+   * empty text in a streaming query and in a batch, because they use one job group for many
+   * statements.
    */
-  public static String request() {
-    return property(STARTED) == null || property(STREAM) != null ? "" : operation();
+  public static String requestId() {
+    return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null
+        ? ""
+        : operationId();
   }
 
-  /** When this thread's operation began, by {@link System#nanoTime}; now, if it works for none. */
+  /**
+   * Returns when this thread's operation began, as a value of {@link System#nanoTime}. Without an
+   * operation, it returns the current time.
+   */
   public static long operationStart() {
-    String started = property(STARTED);
+    String started = localProperty(OPERATION_START_PROPERTY);
     return started == null ? System.nanoTime() : Long.parseLong(started);
   }
 
-  /** A local property of this thread; null if it has none of that name. */
-  public static String property(String key) {
+  /** Returns a local property of this thread; null if it has none of that name. */
+  public static String localProperty(String key) {
     Option<SparkContext> active = SparkContext$.MODULE$.getActive();
     return active.isDefined() ? active.get().getLocalProperty(key) : null;
   }

@@ -16,7 +16,7 @@ import org.sparkproject.connect.protobuf.Any;
 import scala.Option;
 import scala.collection.immutable.Map$;
 
-/** Errors of this plug-in that clients get as they get Spark's own. */
+/** Creates errors that reach clients in the same form as Spark's own errors. */
 public final class Errors {
   private static final Logger LOG = LoggerFactory.getLogger(Errors.class);
 
@@ -37,13 +37,16 @@ public final class Errors {
 
   private Errors() {}
 
-  /** To be thrown: Spark's code declares no exceptions, so the compiler must not see this one. */
+  /**
+   * Throws a SparkException with this error class. The return type only lets callers write {@code
+   * throw Errors.of(…)}.
+   */
   public static RuntimeException of(String errorClass, String sqlState, String message) {
     return unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
   }
 
   /** Ends a call that Spark has not seen. The client gets the error as if Spark had thrown it. */
-  public static void close(
+  public static void closeCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
     ErrorInfo info =
         ErrorInfo.newBuilder()
@@ -65,9 +68,9 @@ public final class Errors {
 
   /**
    * Ends a call because this Spark lacks a class or method that the plug-in was compiled with.
-   * Libra knows the text.
+   * Coordinators recognize the message.
    */
-  public static void closeAsUnfit(ServerCall<?, ?> call, LinkageError error) {
+  public static void closeWithLinkageError(ServerCall<?, ?> call, LinkageError error) {
     String spark = "Spark " + package$.MODULE$.SPARK_VERSION();
     String message =
         "Libra's plug-in was built for another release than " + spark + " (" + error + ")";
@@ -77,7 +80,7 @@ public final class Errors {
         new Metadata());
   }
 
-  /** Throws any exception as it is. */
+  /** Throws a checked exception without declaring it, as Scala code does. */
   @SuppressWarnings("unchecked")
   public static <E extends Exception> RuntimeException unchecked(Exception error) throws E {
     throw (E) error;

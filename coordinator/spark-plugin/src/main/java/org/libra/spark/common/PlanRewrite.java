@@ -18,7 +18,7 @@ public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
     this.rewrite = rewrite;
   }
 
-  /** All nodes of a plan and of its subqueries. */
+  /** Returns all nodes of a plan and of its subqueries. */
   public static List<LogicalPlan> nodes(LogicalPlan plan) {
     return CollectionConverters.asJava(
         plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(node -> node)));

@@ -5,13 +5,13 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * Maps that keep only their newest entries. Each statement uses some, and Guava's caches take much
- * longer.
+ * Creates maps that keep only their newest entries. Every statement uses such maps, and Guava's
+ * caches would be much slower.
  */
 public final class RecentEntries {
   private RecentEntries() {}
 
-  /** An empty map, which several threads can use. */
+  /** Returns an empty map, which several threads can use. */
   public static <K, V> Map<K, V> upTo(int maxSize) {
     return Collections.synchronizedMap(
         new LinkedHashMap<K, V>() {

@@ -72,8 +72,8 @@ public final class CallStack {
   }
 
   /**
-   * The name of a frame's method is slow to read. So {@code types} first chooses the frames by
-   * class.
+   * Returns the name of a frame's method is slow to read. So {@code types} first chooses the frames
+   * by class.
    */
   private static boolean has(Predicate<String> types, BiPredicate<String, String> method) {
     return StackWalker.getInstance()

@@ -14,7 +14,7 @@ import scala.Product;
 public final class CaseClass {
   private CaseClass() {}
 
-  /** A copy of an instance, with another value in one field. */
+  /** Returns a copy of an instance, with another value in one field. */
   @SuppressWarnings("unchecked")
   public static <T extends Product> T copy(T original, String field, Object value) {
     Map<String, Object> fields = new HashMap<>();

@@ -8,7 +8,7 @@ import java.util.Set;
  */
 public final class ConnectMessages {
   /**
-   * Messages with code of the client. Spark runs a part of such code before there is a plan to
+   * Messages that carry code of the client. Spark runs some of that code before there is a plan to
    * check.
    */
   public static final Set<String> USER_CODE =
@@ -24,7 +24,7 @@ public final class ConnectMessages {
   public static final Set<String> MODEL_FILES =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 
-  /** A pipeline changes tables without plans. */
+  /** The message for pipelines. A pipeline changes tables without a plan that could be checked. */
   public static final String PIPELINE = "spark.connect.PipelineCommand";
 
   private ConnectMessages() {}

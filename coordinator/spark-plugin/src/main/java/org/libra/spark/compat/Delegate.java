@@ -7,7 +7,10 @@ import java.lang.reflect.Proxy;
 import java.util.LinkedHashSet;
 import java.util.Set;
 
-/** Makes objects that do what another one does, except for some methods. */
+/**
+ * Creates proxies that forward all calls to another object, except those that a handler answers
+ * itself.
+ */
 public final class Delegate {
   public interface Handler {
     /** Answers a call, or passes it on with {@code other}. */
@@ -20,7 +23,10 @@ public final class Delegate {
 
   private Delegate() {}
 
-  /** It has all public interfaces of the other object. */
+  /**
+   * Returns a proxy that implements all public interfaces of {@code other}, and sends each call to
+   * the handler.
+   */
   @SuppressWarnings("unchecked")
   public static <T> T of(T other, Handler handler) {
     Set<Class<?>> interfaces = new LinkedHashSet<>();
@@ -33,7 +39,7 @@ public final class Delegate {
     }
     return (T)
         Proxy.newProxyInstance(
-            // That of the other object: it may come from a jar that this class does not see.
+            // Use the loader of the other object, because its jar may be invisible to this class.
             other.getClass().getClassLoader(),
             interfaces.toArray(Class<?>[]::new),
             (proxy, method, arguments) ->

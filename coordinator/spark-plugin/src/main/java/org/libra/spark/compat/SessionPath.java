@@ -20,7 +20,7 @@ public final class SessionPath {
 
   private SessionPath() {}
 
-  /** Null if the session has set no path. */
+  /** Returns the entries of the session's path; null if the session has set none. */
   public static List<List<?>> of(CatalogManager catalogs) {
     Option<?> path;
     try {

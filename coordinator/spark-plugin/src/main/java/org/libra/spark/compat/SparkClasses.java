@@ -20,7 +20,7 @@ public final class SparkClasses {
           "CreateTableCommand",
           "SaveAsV1TableCommand");
 
-  /** Other commands that need a table for themselves. */
+  /** Other commands that need an exclusive lock on their table. */
   public static final Set<String> EXCLUSIVE_TABLE_CHANGES =
       Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
 

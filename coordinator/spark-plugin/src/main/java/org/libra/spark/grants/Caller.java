@@ -25,24 +25,30 @@ import org.sparkproject.connect.grpc.Metadata;
 public record Caller(
     String name, List<String> principals, boolean isAdmin, boolean isReader, boolean runsAgain) {
   /**
-   * Groups and role, as JSON. Libra sends it with each request, and passes no such header on from
-   * its clients.
+   * The header with the user's groups and role. Coordinators send it with each request, and never
+   * accept it from clients.
    */
   private static final Metadata.Key<byte[]> HEADER =
       Metadata.Key.of(Protocol.CALLER_HEADER, Metadata.BINARY_BYTE_MARSHALLER);
 
   private static final Logger LOG = LoggerFactory.getLogger(Caller.class);
 
-  /** By user and header. A user sends the same header with each request. */
+  /**
+   * Caches the parsed headers by user name and header text, because a user sends the same header
+   * with each request.
+   */
   private static final Map<List<String>, Caller> PARSED = RecentEntries.upTo(1_000);
 
-  /** Threads inherit it from the one that starts them, as they do Spark's own name of the user. */
+  /** The caller of the current thread. A new thread inherits it from its parent. */
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
 
-  /** Restores sessions. What it creates is checked again when it is used. */
-  public static final Caller RESTORER = new Caller("", List.of(""), true, false, false);
+  /**
+   * The caller that restores sessions. It has all rights, because the restored objects are checked
+   * whenever a user uses them.
+   */
+  public static final Caller SESSION_RESTORER = new Caller("", List.of(""), true, false, false);
 
-  /** For requests that do not come from Libra. */
+  /** The caller of requests that do not come from Libra. */
   public static final Caller NOBODY = of("", CallerInfo.PLAIN_USER);
 
   /** Returns the caller with this name, and with these groups and this role. */
@@ -52,7 +58,7 @@ public record Caller(
     return new Caller(name, principals, info.isAdmin(), info.isReader(), info.runsAgain());
   }
 
-  /** The caller of a request; {@code user} is null if Libra names none. */
+  /** Returns the caller of a request. {@code user} is null if the request names no user. */
   public static Caller of(String user, Metadata headers) {
     byte[] header = headers.get(HEADER);
     if (header == null) {
@@ -72,12 +78,13 @@ public record Caller(
     }
   }
 
+  /** Returns the caller of this thread, or {@link #NOBODY}. */
   public static Caller current() {
     Caller caller = CURRENT.get();
     return caller == null ? NOBODY : caller;
   }
 
-  /** Makes this thread work for that caller; null: for nobody. */
+  /** Sets the caller of the current thread. Null removes it. */
   public static void set(Caller caller) {
     if (caller == null) {
       CURRENT.remove();

@@ -10,23 +10,24 @@ import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.StateUpdate;
 
-/** Who may do what. Libra has the grants, and sends them: see {@code PushedState}. */
+/** The grants that say who may do what. Libra stores them, and pushes a copy to this server. */
 public final class Grants {
+  /** Says whether rights are checked, and whether a missing right stops a statement. */
   public enum Mode {
     OFF,
-    /** Everything runs, but Libra hears which rights are missing. */
+    /** All statements run, but the rights that they lack are reported to Libra. */
     REPORT,
     ON
   }
 
-  /** A grant as Libra has it. */
+  /** A right on an object, given to a user, a group or everyone. */
   public record Grant(Right right, Securable object, String principal) {
     public GrantMessages.Grant toMessage() {
       return new GrantMessages.Grant(right.name(), object.kind().name(), object.name(), principal);
     }
   }
 
-  private static volatile Grants present = new Grants(StateUpdate.Rights.OFF);
+  private static volatile Grants current = new Grants(StateUpdate.Rights.OFF);
 
   public final Mode mode;
   public final List<Grant> all = new ArrayList<>();
@@ -44,7 +45,7 @@ public final class Grants {
       Grant grant = new Grant(right, Securable.of(message), message.to());
       all.add(grant);
       byObject
-          .computeIfAbsent(grant.object().key(), key -> new HashMap<>())
+          .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
           .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
           .add(right);
     }
@@ -55,24 +56,26 @@ public final class Grants {
   }
 
   public static void update(StateUpdate.Rights state) {
-    present = new Grants(state);
+    current = new Grants(state);
   }
 
-  public static Grants present() {
-    return present;
+  /** Returns the grants that Libra has pushed last. */
+  public static Grants current() {
+    return current;
   }
 
-  /** Whether the plans of this caller have to be checked. */
-  public boolean concern(Caller caller) {
+  /** Returns whether the plans of this caller have to be checked. */
+  public boolean checksPlansOf(Caller caller) {
     return mode != Mode.OFF || caller.isReader();
   }
 
-  /** Whether a missing right stops a statement of this caller. */
-  public boolean bind(Caller caller) {
+  /** Returns whether a missing right stops a statement of this caller. */
+  public boolean isEnforcedFor(Caller caller) {
     return mode == Mode.ON || caller.isReader();
   }
 
-  public boolean allow(RequiredRight need) {
+  /** Returns whether the user has this right: as an administrator, as the owner, or by a grant. */
+  public boolean allows(RequiredRight need) {
     Caller caller = need.caller();
     if (caller.isReader() && (need.right() != Right.SELECT || mode != Mode.ON)) {
       return need.right() == Right.SELECT;
@@ -82,7 +85,7 @@ public final class Grants {
     if (caller.isAdmin() || isOwner) {
       return true;
     }
-    for (List<String> key : need.object().keys()) {
+    for (List<String> key : need.object().coveringGrantKeys()) {
       Map<String, Set<Right>> granted = byObject.get(key);
       if (granted != null) {
         for (String principal : caller.principals()) {
@@ -96,7 +99,10 @@ public final class Grants {
     return false;
   }
 
-  /** A user who need not be there now, such as the owner of a view. */
+  /**
+   * Returns a user with the groups and the role of their last login. This is for absent users, such
+   * as the owner of a view.
+   */
   public Caller user(String name) {
     Caller known = users.get(name);
     return known == null ? Caller.of(name, CallerInfo.PLAIN_USER) : known;

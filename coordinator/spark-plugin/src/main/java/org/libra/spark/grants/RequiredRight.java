@@ -4,8 +4,8 @@ import org.libra.spark.protocol.GrantMessages;
 
 /** A right that a plan needs. */
 public record RequiredRight(Caller caller, Right right, Securable object) {
-  /** As in "bob may not …". */
-  public String text() {
+  /** Describes the denied action. The text completes a sentence such as "bob may not …". */
+  public String deniedAction() {
     String name = object.fullName();
     return switch (object.kind()) {
       case COMMAND -> "run " + name;
@@ -40,8 +40,8 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
   }
 
   /**
-   * Whether a grant can meet this need. Otherwise the user needs another token, or must be an
-   * administrator.
+   * Returns whether a grant can give this right. Otherwise the user needs another token, or must be
+   * an administrator.
    */
   public boolean isGrantable() {
     boolean isForAdministrators =
@@ -53,8 +53,11 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
         && (!caller.isReader() || right == Right.SELECT);
   }
 
-  /** The statement that meets this need, if it {@link #isGrantable}. */
-  public String grant() {
+  /**
+   * Returns the GRANT statement that gives this right. It is valid only if {@link #isGrantable} is
+   * true.
+   */
+  public String grantStatement() {
     String name = object.fullName();
     String on =
         switch (object.kind()) {

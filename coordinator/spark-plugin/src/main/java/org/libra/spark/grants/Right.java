@@ -8,7 +8,9 @@ public enum Right {
   MODIFY,
   /** Create tables, views and functions in a schema, or schemas in a catalog. */
   CREATE,
-  /** Everything: also change, drop and grant. */
+  /**
+   * Do everything with the object, including altering it, dropping it and granting rights on it.
+   */
   OWN,
   /** Read and write files below a path, or another source of data. */
   PATH,

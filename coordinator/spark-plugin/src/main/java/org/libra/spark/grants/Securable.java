@@ -15,11 +15,11 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
- * What a right is for.
+ * An object on which rights can be granted, such as a table or a path.
  *
- * @param name the names from the catalog down, in lower case. A path has one: its URL. {@code CODE}
- *     has none
- * @param owner the user who created it; empty if nobody did, or if it is not known
+ * @param name the parts of the name in lower case, starting with the catalog. A path has only its
+ *     URL, and {@code CODE} has no parts
+ * @param owner the user who created the object; empty if that is not known
  */
 public record Securable(Kind kind, List<String> name, String owner) {
   public enum Kind {
@@ -33,10 +33,13 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
+
+  /** The object of the right CODE, which is not limited to particular code. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
+  /** Returns a catalog, schema or table. {@code owner} may be null. */
   public static Securable named(Kind kind, List<String> name, String owner) {
-    // Each statement comes here, and a stream would take several times as long as the loop.
+    // This runs for every statement, and a stream would be several times slower than the loop.
     String[] lowerCase = new String[name.size()];
     for (int i = 0; i < lowerCase.length; i++) {
       lowerCase[i] = name.get(i).toLowerCase(Locale.ROOT);
@@ -52,17 +55,19 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   /**
-   * @param url a path, such as {@code s3a://bucket/folder}, or the URL of a database
+   * Returns the object for a path, such as {@code s3a://bucket/folder}, or for the URL of a
+   * database.
    */
   public static Securable path(String url) {
     return new Securable(Kind.PATH, List.of(canonical(url)), "");
   }
 
-  /** Data that has no path, such as the topics of Kafka. */
+  /** Returns the object for a data source that has no path, such as Kafka. */
   public static Securable source(Object source) {
     return new Securable(Kind.PATH, List.of("source:" + source.getClass().getSimpleName()), "");
   }
 
+  /** Returns the object for a command that only administrators may run. */
   public static Securable command(String name) {
     return new Securable(Kind.COMMAND, List.of(name), "");
   }
@@ -73,14 +78,17 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return kind == Kind.PATH ? path(grant.name().get(0)) : new Securable(kind, grant.name(), "");
   }
 
-  /** The schema of a table, or the catalog of a schema. */
+  /** Returns the schema of a table, or the catalog of a schema. */
   public Securable parent() {
     Kind above = name.size() == 2 ? Kind.CATALOG : Kind.SCHEMA;
     return new Securable(above, name.subList(0, name.size() - 1), "");
   }
 
-  /** The keys of all grants that can be for this: its own, and those of everything above it. */
-  public List<List<String>> keys() {
+  /**
+   * Returns the lookup keys of all grants that cover this object: its own key, and the keys of
+   * everything that contains it.
+   */
+  public List<List<String>> coveringGrantKeys() {
     List<List<String>> keys = new ArrayList<>();
     if (kind == Kind.PATH) {
       String url = name.get(0);
@@ -98,12 +106,12 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return keys;
   }
 
-  /** The key of the grants for exactly this. */
-  public List<String> key() {
-    return keys().get(0);
+  /** Returns the lookup key of the grants on exactly this object. */
+  public List<String> grantKey() {
+    return coveringGrantKeys().get(0);
   }
 
-  /** The name as SQL has it, or the path. Empty for {@code CODE}. */
+  /** Returns the name as SQL has it, or the path. Empty for {@code CODE}. */
   public String fullName() {
     if (kind == Kind.PATH || kind == Kind.COMMAND) {
       return name.get(0);
@@ -115,13 +123,16 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return parts.toString();
   }
 
-  /** As in {@code GRANT … ON}, but tables without the word TABLE, and paths without quotes. */
+  /**
+   * Returns the name for messages. Catalogs and schemas start with their kind, as in {@code SCHEMA
+   * sales}.
+   */
   @Override
   public String toString() {
     return kind == Kind.CATALOG || kind == Kind.SCHEMA ? kind + " " + fullName() : fullName();
   }
 
-  /** The name of a table, a user or the like, in backquotes if SQL needs them. */
+  /** Puts backquotes around a name if SQL needs them. */
   static String quoted(String part) {
     boolean isPlain = !part.isEmpty();
     for (char letter : part.toCharArray()) {
@@ -131,7 +142,10 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return isPlain ? part : "`" + part.replace("`", "``") + "`";
   }
 
-  /** With scheme and host, and without a slash at the end. */
+  /**
+   * Returns a file's URL with scheme and host, and without a trailing slash. Other URLs stay as
+   * they are.
+   */
   private static String canonical(String url) {
     boolean isFile = url.startsWith("/") || URL_OF_FILE.matcher(url).matches();
     if (!isFile) {

@@ -30,8 +30,7 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   }
 
   /**
-   * The program has failed. Without an exit, any thread that it has left would keep the batch
-   * running.
+   * Exits when the main thread fails. Otherwise any remaining thread would keep the batch running.
    */
   @Override
   public void uncaughtException(Thread main, Throwable error) {
@@ -43,7 +42,7 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   }
 
   /** Writes the agent's jar. Returns the option for the JVM, quoted for {@code spark-submit}. */
-  public static String write(Path jar) throws IOException {
+  public static String writeJar(Path jar) throws IOException {
     Manifest manifest = new Manifest();
     manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
     manifest.getMainAttributes().putValue("Premain-Class", BatchAgent.class.getName());

@@ -60,7 +60,7 @@ public final class BatchFiles {
           source, parts.length == 1 ? "" : isUrl ? parts[1].replace("%20", " ") : parts[1]);
     }
 
-    /** The name in the working folder. */
+    /** Returns the name in the working folder. */
     String name() {
       return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias)
           .getName();
@@ -74,8 +74,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Whether one file or folder can be put into the working folder. Spark expands patterns, and
-     * reports missing files.
+     * Returns whether the entry names exactly one file or folder. Patterns and missing files are
+     * left to Spark.
      */
     boolean isSingle() {
       return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
@@ -91,8 +91,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Puts the files of this machine in place. Returns the arguments for {@link #main}; empty if
-   * nothing is left to do.
+   * Links or copies local files into the working folder. Returns the arguments with which {@link
+   * #main} fetches the rest; empty if nothing is left.
    */
   public List<String> placeLocalFiles() throws IOException {
     List<String> rest = new ArrayList<>();
@@ -104,7 +104,8 @@ public final class BatchFiles {
         } else if (file.alias().isEmpty() || Files.isDirectory(file.local())) {
           Files.createSymbolicLink(work.resolve(file.name()), file.local());
         } else {
-          // Spark would follow a link, and use the name of its target.
+          // A renamed file must be a copy, because Spark would follow a link and use the name of
+          // its target.
           Files.copy(file.local(), work.resolve(file.name()));
         }
       }
@@ -122,8 +123,8 @@ public final class BatchFiles {
   }
 
   /**
-   * An uploaded archive can have the name of its folder. It then moves away, unless the program
-   * needs it as a file too.
+   * Moves an archive away if it has the name of the folder into which it is unpacked. It stays if
+   * the program also needs it as a file.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());
@@ -139,8 +140,8 @@ public final class BatchFiles {
   }
 
   /**
-   * The arguments of {@code spark-submit}. Call this when all files are in place: executors get the
-   * renamed ones.
+   * Returns the arguments of {@code spark-submit}. Call this when all files are in place, because
+   * executors get the renamed copies.
    */
   public List<String> arguments() {
     List<String> files = new ArrayList<>();
@@ -157,7 +158,7 @@ public final class BatchFiles {
     return Files.exists(work.resolve(entry.name()), LinkOption.NOFOLLOW_LINKS);
   }
 
-  /** The position of an option's value; -1 if there is no such option. */
+  /** Returns the position of an option's value; -1 if there is no such option. */
   private int position(String option) {
     for (int i = 0; i + 1 < arguments.size() && arguments.get(i).startsWith("--"); i += 2) {
       if (arguments.get(i).equals(option)) {
@@ -208,7 +209,7 @@ public final class BatchFiles {
           Utils.unpack(file.toFile(), unpacked.toFile());
           file = unpacked;
         }
-        // In one step, so that the program never finds a part of it.
+        // The move is atomic, so the program never sees a partial file.
         Files.move(file, work.resolve(entry.name()));
       } catch (Exception error) {
         System.err.println(

@@ -36,7 +36,7 @@ public final class BatchListener extends SparkListener {
   private static final String FILE = "application";
   private static final long INTERVAL_MS = 1_000;
 
-  /** Each report of the driver has the names of the tables, so their number is limited. */
+  /** Limits the number of table names, because every report of the driver contains all of them. */
   private static final int MAX_TABLES = 1_000;
 
   private static final Usage USAGE = new Usage();
@@ -73,7 +73,7 @@ public final class BatchListener extends SparkListener {
   }
 
   /** Notes the tables of a plan that runs. */
-  public static synchronized void noteTables(Set<String> reads, Set<String> writes) {
+  public static synchronized void recordTables(Set<String> reads, Set<String> writes) {
     boolean hasNewReads = READS.size() < MAX_TABLES && READS.addAll(reads);
     boolean hasNewWrites = WRITES.size() < MAX_TABLES && WRITES.addAll(writes);
     if (hasNewReads || hasNewWrites) {
@@ -89,7 +89,9 @@ public final class BatchListener extends SparkListener {
     }
   }
 
-  /** The address of the web page is known now. */
+  /**
+   * Writes the file again at the first job, because by then Spark knows the address of its web UI.
+   */
   @Override
   public void onJobStart(SparkListenerJobStart event) {
     if (!isUiKnown) {

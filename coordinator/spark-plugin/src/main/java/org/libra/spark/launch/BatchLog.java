@@ -21,7 +21,7 @@ import org.slf4j.LoggerFactory;
  * too.
  */
 public final class BatchLog {
-  /** Begins the lines that Libra itself writes into a log. */
+  /** The prefix of the lines that Libra itself writes into a log. */
   static final String NOTE = "[Libra] ";
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchLog.class);
@@ -29,14 +29,14 @@ public final class BatchLog {
   private static final int CONFLICT = 409;
 
   /**
-   * After this time, the next node has its turn. So a slow node does not hold up the others, or the
-   * reports.
+   * How long data is sent to one node before the next node is served. So a slow node delays neither
+   * the others nor the reports.
    */
   private static final long TURN_MS = 5_000;
 
   /**
-   * What the file may have in addition to the part that is kept. Its end has the reason of a
-   * failure.
+   * How far the file may grow beyond the part that Libra stores. The driver looks for the reason of
+   * a failure at the file's end.
    */
   private static final long MAX_REST = 16 << 20;
 
@@ -50,14 +50,19 @@ public final class BatchLog {
 
   private volatile long maxLength = Long.MAX_VALUE;
 
-  /** The file can be shorter than this, if it was {@linkplain #keepShort shortened}. */
+  /**
+   * The largest length that the file has had. The file is shorter now if it was {@linkplain
+   * #truncateIfTooLong truncated}.
+   */
   private volatile long written;
 
   /** How many bytes each node has. */
   private final Map<Integer, Long> stored = new HashMap<>();
 
   /**
-   * @param path of the batch on each node
+   * Creates the copier for a log file.
+   *
+   * @param path the batch's REST path, which is the same on each node
    */
   public BatchLog(Path file, String path, Coordinators coordinators) {
     this.file = file;
@@ -65,8 +70,8 @@ public final class BatchLog {
     this.coordinators = coordinators;
   }
 
-  /** Takes over which nodes keep the log, and its maximum length, from the answer to a report. */
-  public void follow(BatchMessages.Response answer) {
+  /** Reads from a coordinator's answer which nodes store the log, and how much of it they store. */
+  public void updateFrom(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
     answer.logNodes().forEach(node -> named.put(node.id(), node.url()));
     if (!named.isEmpty()) {
@@ -75,27 +80,27 @@ public final class BatchLog {
     maxLength = answer.maxLogBytes();
   }
 
-  /** The length of the part that Libra keeps. */
-  public long length() {
+  /** Returns the length of the part that Libra keeps. */
+  public long lengthToStore() {
     return Math.min(file.toFile().length(), maxLength);
   }
 
-  /** How much the program has written. */
-  public long written() {
+  /** Returns how many bytes the program has written. */
+  public long bytesWritten() {
     written = Math.max(written, file.toFile().length());
     return written;
   }
 
-  /** The nodes that have all of it. */
-  public synchronized List<Integer> copies() {
-    long length = length();
+  /** Returns the ids of the nodes that have the whole log. */
+  public synchronized List<Integer> nodesWithFullCopy() {
+    long length = lengthToStore();
     return nodes.keySet().stream()
         .filter(node -> stored.getOrDefault(node, 0L) >= length)
         .sorted()
         .toList();
   }
 
-  /** Sends what is new. Returns whether each node has all of it. */
+  /** Sends new output to the nodes. Returns whether all of them have the whole log now. */
   public synchronized boolean send() {
     Map<Integer, String> receivers = nodes;
     for (Map.Entry<Integer, String> node : receivers.entrySet()) {
@@ -105,7 +110,7 @@ public final class BatchLog {
         LOG.debug("node {} does not take the log", node.getKey(), error);
       }
     }
-    return copies().size() == receivers.size() && !receivers.isEmpty();
+    return nodesWithFullCopy().size() == receivers.size() && !receivers.isEmpty();
   }
 
   private void send(int node, String url) throws IOException, InterruptedException {
@@ -113,7 +118,7 @@ public final class BatchLog {
     try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
       while (Clock.now() - since < TURN_MS) {
         long offset = stored.getOrDefault(node, 0L);
-        int length = (int) Math.min(chunk.length, length() - offset);
+        int length = (int) Math.min(chunk.length, lengthToStore() - offset);
         if (length <= 0) {
           return;
         }
@@ -137,7 +142,7 @@ public final class BatchLog {
    * Keeps the file from filling the disk. The program appends to it all the time, so only its end
    * can be cut off.
    */
-  public void keepShort() {
+  public void truncateIfTooLong() {
     if (file.toFile().length() - maxLength > MAX_REST) {
       try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "rw")) {
         log.setLength(maxLength);
@@ -147,7 +152,7 @@ public final class BatchLog {
     }
   }
 
-  /** The end of the output, without a line that is cut off. */
+  /** Returns the last lines of the output. A first line that is incomplete is left out. */
   public List<String> lastLines(int maxBytes) {
     try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
       long start = Math.max(0, log.length() - maxBytes);

@@ -34,8 +34,8 @@ public final class BatchProgram {
   private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
 
   /**
-   * Runs the program, whose command line is in the arguments. It starts no other process, because
-   * end() would kill that too.
+   * The script that runs the program, whose command line is in the arguments. It must start no
+   * other process, because {@link #terminate} would kill that too.
    */
   private static final String SCRIPT =
       """
@@ -44,7 +44,9 @@ public final class BatchProgram {
       echo $? >../exit
       """;
 
-  /** All that a batch has in its folder. The mark is deleted last. */
+  /**
+   * The names of all files in a batch's folder. The marker {@code started} must be deleted last.
+   */
   private static final List<String> FILES =
       List.of(
           "program",
@@ -60,13 +62,16 @@ public final class BatchProgram {
           "driver.out",
           "started");
 
-  /** Variables that belong to the driver. */
+  /** The environment variables of the driver that the program must not see. */
   private static final List<String> HIDDEN =
       List.of(Coordinators.SECRET, Coordinators.CERTIFICATES);
 
   private static final long POLL_MS = 50;
 
-  /** After this time without the script's process, it will not write an exit code any more. */
+  /**
+   * If the script's process has been gone for this long without an exit code, the exit code is
+   * lost.
+   */
   private static final long EXIT_CODE_WITHIN_MS = 2_000;
 
   /** On a busy machine, the script can take this long until it has written its process id. */
@@ -75,8 +80,8 @@ public final class BatchProgram {
   /** How long the program may take to end after SIGTERM. */
   private static final long END_WITHIN_MS = 10_000;
 
-  /** The exit code of a program whose end nobody has seen. */
-  public static final int LOST = -1;
+  /** Stands for the exit code if the program has vanished without leaving one. */
+  public static final int UNKNOWN_EXIT_CODE = -1;
 
   private final Path folder;
 
@@ -88,7 +93,7 @@ public final class BatchProgram {
     this.started = started;
   }
 
-  /** The program's working directory. */
+  /** Returns the program's working directory. */
   static Path workFolder(Path folder) {
     return folder.resolve("program");
   }
@@ -102,16 +107,16 @@ public final class BatchProgram {
     return Files.createDirectories(workFolder(folder));
   }
 
-  /** Standard output and standard error of the program. */
-  public static Path log(Path folder) {
+  /** Returns the file with the program's standard output and standard error. */
+  public static Path logFile(Path folder) {
     return folder.resolve("log");
   }
 
   /**
-   * Writes Spark's settings into a file that only this user can read. Some are secrets, and
-   * arguments are public.
+   * Writes Spark's settings into a file that only this user can read. They can contain secrets, and
+   * command lines are visible to all users.
    */
-  public static Path conf(Path folder, Map<String, String> settings) throws IOException {
+  public static Path writeConf(Path folder, Map<String, String> settings) throws IOException {
     Properties conf = new Properties();
     conf.putAll(settings);
     Path file = folder.resolve("conf");
@@ -124,18 +129,26 @@ public final class BatchProgram {
     return file;
   }
 
-  /** The program that an earlier driver in this folder has started; null if it has started none. */
-  public static BatchProgram ofKilledDriver(Path folder) {
+  /**
+   * Returns the program that an earlier driver in this folder has started; null if it has started
+   * none.
+   */
+  public static BatchProgram startedByEarlierDriver(Path folder) {
     return Files.exists(mark(folder)) ? new BatchProgram(folder, null) : null;
   }
 
-  /** Exists from the moment before the program starts. With it, nobody starts the program again. */
+  /**
+   * Returns the marker file that is created just before the program starts. If it exists, no driver
+   * starts the program again.
+   */
   private static Path mark(Path folder) {
     return folder.resolve("started");
   }
 
   /**
-   * @param environment what the program gets in addition to this process's own variables
+   * Starts the program.
+   *
+   * @param environment the variables that the program gets in addition to those of this process
    */
   public static BatchProgram start(
       Path folder, List<String> command, Map<String, String> environment) throws IOException {
@@ -152,7 +165,7 @@ public final class BatchProgram {
    * Runs a command in the working folder before the program, until it ends or the batch must stop.
    * The log gets the command's output only if it fails.
    */
-  public static void prepare(
+  public static void runSetupCommand(
       Path folder, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
     Path output = folder.resolve("files.log");
@@ -169,15 +182,15 @@ public final class BatchProgram {
       }
     }
     if (process.exitValue() != 0) {
-      try (OutputStream log = Files.newOutputStream(log(folder), CREATE, APPEND)) {
+      try (OutputStream log = Files.newOutputStream(logFile(folder), CREATE, APPEND)) {
         Files.copy(output, log);
       }
     }
   }
 
   /** Writes a line of Libra into the log. */
-  public static void note(Path folder, String line) throws IOException {
-    Files.writeString(log(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
+  public static void appendToLog(Path folder, String line) throws IOException {
+    Files.writeString(logFile(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
   }
 
   /** Gives a process the program's environment, without the driver's secret and input. */
@@ -190,13 +203,13 @@ public final class BatchProgram {
   }
 
   /**
-   * Waits until all processes have ended. Returns the exit code; 128 + n if signal n has ended the
-   * program; {@link #LOST}.
+   * Waits until all processes of the program have ended. Returns the exit code, which is 128 + n
+   * after signal n, or {@link #UNKNOWN_EXIT_CODE}.
    */
   public int await() {
     int exitCode = awaitExitCode();
-    // Python can outlive its JVM.
-    end();
+    // Python processes can outlive the program's JVM, so they are ended here.
+    terminate();
     return exitCode;
   }
 
@@ -213,15 +226,15 @@ public final class BatchProgram {
         goneSince = Clock.now();
       } else if (Clock.now() - goneSince
           > (hasBegun() ? EXIT_CODE_WITHIN_MS : PROCESS_ID_WITHIN_MS)) {
-        return LOST;
+        return UNKNOWN_EXIT_CODE;
       }
       Clock.sleep(POLL_MS);
     }
   }
 
   /**
-   * The number that the script has written into this file; empty if it has not written the whole
-   * line yet.
+   * Returns the number that the script has written into this file; empty if it has not written the
+   * whole line yet.
    */
   private Optional<Long> number(String file) {
     try {
@@ -234,13 +247,14 @@ public final class BatchProgram {
     }
   }
 
-  /** Whether the script's process is known. */
+  /** Returns whether the script's process is known. */
   private boolean hasBegun() {
     return started != null || number("pid").isPresent();
   }
 
   /**
-   * The script's process, which waits for the program; null if it has ended, or is not known yet.
+   * Returns the script's process, which waits for the program; null if it has ended, or is not
+   * known yet.
    */
   private ProcessHandle process() {
     if (started != null) {
@@ -249,8 +263,8 @@ public final class BatchProgram {
     return number("pid").flatMap(ProcessHandle::of).filter(ProcessHandle::isAlive).orElse(null);
   }
 
-  /** Ends all processes of the program: asks them first, and then kills them. */
-  public synchronized void end() {
+  /** Ends all processes of the program, first with SIGTERM and then with SIGKILL. */
+  public synchronized void terminate() {
     List<ProcessHandle> all = processes();
     if (all.isEmpty()) {
       return;
@@ -265,10 +279,13 @@ public final class BatchProgram {
     Stream.concat(all.stream(), processes().stream()).forEach(ProcessHandle::destroyForcibly);
   }
 
-  /** All processes of the program, also those whose parent has ended. The script is excluded. */
+  /**
+   * Returns all processes of the program, also those whose parent has ended. The script is
+   * excluded.
+   */
   private List<ProcessHandle> processes() {
     if (!hasBegun()) {
-      // Without its id, the script cannot be told from the program.
+      // Without the script's process id, the script could be mistaken for a process of the program.
       return List.of();
     }
     ProcessHandle script = process();
@@ -283,7 +300,10 @@ public final class BatchProgram {
         .toList();
   }
 
-  /** Whether the environment of the process names this batch's folder. This works only on Linux. */
+  /**
+   * Returns whether the environment of the process names this batch's folder. This works only on
+   * Linux.
+   */
   private boolean hasInheritedFolder(ProcessHandle process) {
     try {
       byte[] environment =
@@ -296,7 +316,7 @@ public final class BatchProgram {
   }
 
   /** Deletes the files of a program that has ended, and the folder if it is empty then. */
-  public static void clean(Path folder) {
+  public static void deleteFiles(Path folder) {
     FILES.forEach(name -> delete(folder.resolve(name)));
     // This fails in a folder of Spark's worker, which has files of its own.
     folder.toFile().delete();
@@ -310,11 +330,11 @@ public final class BatchProgram {
     }
   }
 
-  /** The time for measuring intervals, and pauses. */
+  /** A monotonic clock for measuring intervals. */
   public static final class Clock {
     private Clock() {}
 
-    /** Milliseconds. */
+    /** Returns the time in milliseconds, from an arbitrary start. */
     public static long now() {
       return TimeUnit.NANOSECONDS.toMillis(System.nanoTime());
     }

@@ -36,7 +36,7 @@ public final class BatchWatchdog {
     this.pipe = pipe;
   }
 
-  /** Starts the script. Without one, a killed driver is not replaced. */
+  /** Starts the watchdog script. If that fails, the batch runs without a watchdog. */
   public static BatchWatchdog start(
       Path folder, String classPath, Class<?> driver, List<String> nextDriver) {
     ProcessBuilder builder =
@@ -56,13 +56,16 @@ public final class BatchWatchdog {
     }
   }
 
-  /** For a driver that such a script has started: the script waits for its end. */
+  /**
+   * Returns a watchdog that does nothing. A replacement driver uses it, because the script that
+   * started that driver still watches it.
+   */
   public static BatchWatchdog none() {
     return new BatchWatchdog(OutputStream.nullOutputStream());
   }
 
-  /** Ends the script. From now on no driver follows this one. */
-  public void release() {
+  /** Ends the script, so that it starts no further driver. */
+  public void stop() {
     try {
       pipe.write('\n');
       pipe.close();

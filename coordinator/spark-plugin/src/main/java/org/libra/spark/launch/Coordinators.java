@@ -35,15 +35,15 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * The coordinators of Libra, as a driver that they have launched sees them. Any of them can answer.
+ * The HTTP client with which a driver talks to Libra's coordinators. Any coordinator can answer.
  */
 public final class Coordinators {
   /** The environment variable with the secret that proves that Libra has launched this driver. */
   public static final String SECRET = "SPARK_LIBRA_SECRET";
 
   /**
-   * The environment variable with the CAs that the driver trusts, in PEM form; empty = those of
-   * Java.
+   * The environment variable with the CA certificates that the driver trusts, in PEM form. If it is
+   * empty, Java's defaults apply.
    */
   static final String CERTIFICATES = "SPARK_LIBRA_CA";
 
@@ -54,7 +54,7 @@ public final class Coordinators {
   /** A coordinator answers within a few seconds. */
   private static final Duration ANSWER_WITHIN = Duration.ofSeconds(10);
 
-  /** Time between two looks at how far a download is. */
+  /** How often the progress of a download is checked. */
   private static final long LOOK_MS = 200;
 
   /** The HTTP status and the body of the answer to a {@link #put}. */
@@ -65,8 +65,10 @@ public final class Coordinators {
   private volatile List<String> addresses;
 
   /**
-   * @param addresses their REST URLs
-   * @param secret sent with each request; empty = none
+   * Creates the client.
+   *
+   * @param addresses the REST URLs of the coordinators
+   * @param secret is sent with each request, unless it is empty
    */
   public Coordinators(List<String> addresses, String secret)
       throws GeneralSecurityException, IOException {
@@ -156,7 +158,7 @@ public final class Coordinators {
    */
   private int fetch(String url, Path file, Duration maxSilence, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
-    // A download that was given up may still write. Then it writes to the deleted file.
+    // An abandoned download may still be writing. After this deletion, it cannot harm the new file.
     Files.deleteIfExists(file);
     BodyHandler<Path> toFile =
         head ->
@@ -196,7 +198,10 @@ public final class Coordinators {
     return secret.isEmpty() ? builder : builder.header(SECRET_HEADER, secret);
   }
 
-  /** Nodes come and go. The first of the list is the one that looks after this driver. */
+  /**
+   * Replaces the list of coordinators, because nodes come and go. The first node in the list
+   * manages this driver.
+   */
   private void follow(String answered, List<String> known) {
     List<String> next = new ArrayList<>(known);
     if (!next.contains(answered)) {

@@ -20,7 +20,7 @@ import org.apache.spark.api.plugin.PluginContext;
  * still get everything.
  */
 public final class ExecutorOutput {
-  /** How each line begins. */
+  /** The prefix of each line that an executor sends. */
   static final String PREFIX = "[executor ";
 
   /**
@@ -41,7 +41,7 @@ public final class ExecutorOutput {
   public void install() {
     System.setOut(new PrintStream(new Lines(System.out), true, StandardCharsets.UTF_8));
     System.setErr(new PrintStream(new Lines(System.err), true, StandardCharsets.UTF_8));
-    // Spark's log keeps the stream that it had at its start.
+    // Spark's logger still writes to the original stream, so it needs an appender of its own.
     if (LogManager.getContext(false) instanceof LoggerContext log) {
       PatternLayout layout = PatternLayout.newBuilder().withPattern("%p %c{1}: %m%n%ex").build();
       Appender appender =

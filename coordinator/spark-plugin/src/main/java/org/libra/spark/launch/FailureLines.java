@@ -9,16 +9,16 @@ public final class FailureLines {
   private static final int MAX_LINES = 20;
   private static final int MAX_LINE = 1_000;
 
-  /** Frames of a Java stack that are kept below each exception. */
+  /** How many frames of a Java stack trace are kept for each exception. */
   private static final int MAX_FRAMES = 2;
 
   /**
-   * Where the description of an exception begins, in Java, in Python, and in Spark's own programs.
+   * Matches the first line of an error message from Java, from Python or from Spark's own programs.
    */
   private static final Pattern BEGIN =
       Pattern.compile("Exception in thread \"|Traceback \\(most recent call last\\):|Error: ");
 
-  /** A line of Spark's log: with the time, or a JSON object. */
+  /** Matches a line of Spark's own log, such as one that starts with a time or is a JSON object. */
   private static final Pattern LOG_LINE =
       Pattern.compile(
           "\\d{2,4}[/-]\\d\\d[/-]\\d\\d[ T]\\d\\d:\\d\\d:\\d\\d.*|\\{\"ts\":.*|WARNING: .*|Using"
@@ -30,6 +30,8 @@ public final class FailureLines {
   private FailureLines() {}
 
   /**
+   * Returns the lines that explain the failure.
+   *
    * @param output the last lines that the program has written
    */
   public static List<String> of(List<String> output) {
@@ -47,7 +49,8 @@ public final class FailureLines {
         lines.add(line.length() > MAX_LINE ? line.substring(0, MAX_LINE) : line);
       }
     }
-    // The first line names the exception of a JVM, and the last one that of Python.
+    // Keep the first and the last lines: Java names the exception at the top, and Python at the
+    // bottom.
     while (lines.size() > MAX_LINES) {
       lines.remove(1);
     }

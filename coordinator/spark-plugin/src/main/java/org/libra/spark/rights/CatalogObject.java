@@ -19,7 +19,8 @@ import org.libra.spark.protocol.GrantMessages;
 import scala.Option;
 
 /**
- * What the catalog knows about the object of a grant. Libra has only the grants.
+ * What Spark's catalog knows about the object of a grant. Libra asks for this, because it stores
+ * only the grants.
  *
  * @param exists false only if the catalog says that there is no such object
  * @param owners the users who have created the object and its schema, each as a grant of {@code
@@ -70,7 +71,10 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
     return session.withActive(() -> of(Securable.of(grant), session)).toMessage();
   }
 
-  /** The user who has created a table or view; null or empty if the catalog does not know that. */
+  /**
+   * Returns the user who has created a table or view; null or empty if the catalog does not know
+   * that.
+   */
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     if (catalog.name().equals(SPARK_CATALOG) && table.namespace().length == 1) {
@@ -83,15 +87,15 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
     return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
   }
 
-  /** The same for a table or view of Spark's own catalog. */
+  /** Returns the user who has created a table or view in Spark's own catalog. */
   static String ownerOfTable(TableIdentifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     return session.sessionState().catalog().getTableMetadata(table).owner();
   }
 
   /**
-   * The name of a table as its catalog writes it. Grants have lower case, and some catalogs tell
-   * the cases apart.
+   * Returns a table's name as its catalog spells it. Grants use lower case, but some catalogs are
+   * case-sensitive.
    */
   private static Identifier spelled(CatalogPlugin catalog, Identifier table)
       throws NoSuchNamespaceException {

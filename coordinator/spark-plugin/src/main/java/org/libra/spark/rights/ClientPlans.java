@@ -27,7 +27,7 @@ import org.sparkproject.connect.protobuf.Message;
  * them.
  */
 public final class ClientPlans {
-  /** Spark's own defaults. */
+  /** These limits are the same as Spark's defaults. */
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
@@ -35,9 +35,9 @@ public final class ClientPlans {
   private ClientPlans() {}
 
   /**
-   * The plan itself, or what is in it if it is compressed.
+   * Returns the plan, decompressed if necessary.
    *
-   * @throws IOException if it cannot be unpacked
+   * @throws IOException if it cannot be decompressed
    */
   public static Plan unpacked(Plan plan) throws IOException {
     FieldDescriptor field = field(plan, "compressed_operation");
@@ -64,8 +64,8 @@ public final class ClientPlans {
   }
 
   /**
-   * The rights that a request needs for what Spark does outside of plans. {@link RequiredRights}
-   * finds all others.
+   * Returns the rights that a request needs for actions that Spark's analyzer never sees. {@link
+   * RequiredRights} finds all other rights.
    */
   static List<RequiredRight> needs(Message request, Caller caller) {
     Set<RequiredRight> needs = new LinkedHashSet<>();
@@ -88,7 +88,8 @@ public final class ClientPlans {
       try {
         addParts(message instanceof Plan plan ? unpacked(plan) : message, open);
       } catch (IOException unreadable) {
-        // Spark may have higher limits, and the plan may contain anything.
+        // Spark may still be able to read this plan, and it could contain code. So the right CODE
+        // is required.
         needs.add(code);
       }
     }
@@ -106,8 +107,8 @@ public final class ClientPlans {
   }
 
   /**
-   * Whether the plan is only a text of SQL, as most are. Then {@link #needs} finds nothing, but
-   * takes long to say so.
+   * Returns whether the plan is only SQL text, as most plans are. Such plans can skip {@link
+   * #needs}, which is slow and would find nothing.
    */
   static boolean isPlainSql(Plan plan) {
     SQL sql = plan.getRoot().getSql();

@@ -5,13 +5,13 @@ import java.util.Set;
 import org.libra.spark.grants.Right;
 
 /**
- * The right that each command of Spark needs on what it is for. A command that is not in these
- * lists is for administrators only. A test compares the lists with Spark's jars.
+ * The right that each of Spark's commands needs on its target. Only administrators may run a
+ * command that is not listed here. A test compares the lists with Spark's jars.
  */
 final class CommandRights {
   /**
-   * They read and change only the session, or show what everybody may know. What is below them is
-   * checked all the same.
+   * Commands that need no right, because they only affect the session or show public information.
+   * Queries inside them are still checked.
    */
   private static final Set<String> FREE =
       Set.of(
@@ -217,7 +217,7 @@ final class CommandRights {
           "SetIdentifierFields",
           "SetWriteDistributionAndOrdering");
 
-  /** They write to a path. */
+  /** Commands that write to a path. */
   private static final Set<String> PATH =
       Set.of(
           "InsertIntoDataSourceDirCommand",
@@ -243,12 +243,12 @@ final class CommandRights {
 
   private CommandRights() {}
 
-  /** Whether the command needs no right on what it names. */
+  /** Returns whether the command needs no right on what it names. */
   static boolean isFree(String command) {
     return FREE.contains(command);
   }
 
-  /** The right that the command needs; null if it needs none, or is not known. */
+  /** Returns the right that the command needs; null if it needs none, or is not known. */
   static Right of(String command) {
     for (Map.Entry<Right, Set<String>> entry : BY_RIGHT.entrySet()) {
       if (entry.getValue().contains(command)) {

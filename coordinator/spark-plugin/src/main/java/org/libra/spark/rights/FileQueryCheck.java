@@ -27,16 +27,17 @@ public final class FileQueryCheck extends Rule<LogicalPlan> {
   private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
 
   /**
-   * A path without wildcards. Others are left to {@link RightsCheck}, because each of their files
-   * can have a grant.
+   * Matches a path without wildcards. {@link RightsCheck} handles paths with wildcards, because
+   * each matching file can have its own grant.
    */
   private static final Pattern PATH = Pattern.compile("([A-Za-z][A-Za-z0-9+.-]*:)?/[^*?\\[{\\\\]*");
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    Grants grants = Grants.present();
+    Grants grants = Grants.current();
     Caller caller = Caller.current();
-    if (!grants.bind(caller) || !plan.containsPattern(TreePattern$.MODULE$.UNRESOLVED_RELATION())) {
+    if (!grants.isEnforcedFor(caller)
+        || !plan.containsPattern(TreePattern$.MODULE$.UNRESOLVED_RELATION())) {
       return plan;
     }
     List<RequiredRight> missing = new ArrayList<>();
@@ -47,7 +48,7 @@ public final class FileQueryCheck extends Rule<LogicalPlan> {
                 caller, Right.PATH, Securable.path(relation.multipartIdentifier().last())));
       }
     }
-    missing.removeIf(grants::allow);
+    missing.removeIf(grants::allows);
     RightsCheck.refuseOwnPlan(missing, grants, caller);
     return plan;
   }

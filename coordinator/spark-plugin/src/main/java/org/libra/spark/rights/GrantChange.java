@@ -16,8 +16,10 @@ import org.libra.spark.protocol.GrantMessages;
 final class GrantChange implements ExternalCommandRunner {
 
   /**
-   * @param isUser whether the word USER stands before the name. Otherwise Libra may take it for
-   *     that of a group
+   * A user or group that the statement names.
+   *
+   * @param isUser whether the word USER precedes the name. Without that word, Libra may take the
+   *     name for a group
    */
   record Principal(String name, boolean isUser) {}
 

@@ -12,32 +12,38 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
- * A change of grants that a statement asks of Libra.
+ * A GRANT or REVOKE that waits until Libra has committed it.
  *
- * <p>Spark cannot call Libra. So Libra's leader asks each server for its requests, commits the
- * changes, and answers. A leader can die before it answers. So a request without an answer is
- * handed out again; its changes have the same effect twice.
+ * <p>Spark cannot call Libra. So Libra's leader polls each server for requests, commits them, and
+ * answers. The leader can die before it answers, so an unanswered request is handed out again.
+ * Committing a request twice does no harm.
  */
 public final class GrantRequest {
 
-  /** Libra waits 3 s for an answer. */
+  /**
+   * How long a poll waits for a request. This must be less than the 3 s for which Libra waits for
+   * the answer.
+   */
   private static final long WAIT_MS = 2_000;
 
   private static final long REPEAT_AFTER_MS = 3_000;
 
-  /** A new leader of Libra needs some seconds. */
+  /**
+   * How long a statement waits for Libra's answer. This leaves time for the election of a new
+   * leader.
+   */
   private static final long ANSWER_WITHIN_S = 30;
 
-  /** An SQLSTATE. */
+  /** The SQLSTATE of a REVOKE that would have no effect. */
   private static final String INVALID_GRANT_OPERATION = "0LP01";
 
-  /** The requests without an answer by id, the oldest first. The lock of this class guards them. */
+  /** The unanswered requests by id, oldest first. The lock of this class protects them. */
   private static final Map<String, GrantRequest> OPEN = new LinkedHashMap<>();
 
   private final GrantMessages.Request message;
   private final CompletableFuture<GrantMessages.Answer> answer = new CompletableFuture<>();
 
-  /** A time of {@link System#nanoTime}. */
+  /** When the request may be handed out next, as a value of {@link System#nanoTime}. */
   private long nextAt = System.nanoTime();
 
   private GrantRequest(GrantMessages.Request message) {
@@ -70,7 +76,7 @@ public final class GrantRequest {
     } catch (TimeoutException | ExecutionException late) {
       throw new IllegalStateException("Libra has not confirmed it in time; run it again", late);
     } finally {
-      // Nobody may take it after the statement has failed.
+      // Libra must not receive the request after its statement has failed.
       synchronized (GrantRequest.class) {
         OPEN.remove(id);
       }

@@ -42,7 +42,7 @@ public final class GrantStatements {
   private static final Pattern FIRST_WORD =
       Pattern.compile(BETWEEN + "(?:GRANT|REVOKE|SHOW\\s+GRANTS)\\b", Pattern.CASE_INSENSITIVE);
 
-  /** A name in backquotes, a text in quotes, a word, or a comma or dot. */
+  /** Matches one token: a name in backquotes, a quoted text, a word, or a punctuation mark. */
   private static final Pattern TOKEN =
       Pattern.compile(
           BETWEEN + "(`(?:[^`]|``)*+`|'[^']*+'|\"[^\"]*+\"|[^\\s,.;`'\"]++|[,.;])" + BETWEEN);
@@ -73,6 +73,7 @@ public final class GrantStatements {
     }
   }
 
+  /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface addTo(ParserInterface parser, SparkSession session) {
     return Delegate.of(
         parser,
@@ -94,7 +95,8 @@ public final class GrantStatements {
   }
 
   /**
-   * A plan that fails with this error. The method that parses may not throw it, according to Java.
+   * Returns a plan that throws this error when it runs. The parser cannot throw the error itself,
+   * because its interface does not declare it.
    */
   private static LogicalPlan failing(Exception error) {
     ExternalCommandRunner runner =
@@ -127,7 +129,7 @@ public final class GrantStatements {
       principals.add(principal());
     } while (skip(","));
     expectEnd();
-    RequiredRights needs = new RequiredRights(session, Grants.present());
+    RequiredRights needs = new RequiredRights(session, Grants.current());
     needs.addOwnership(object, Caller.current());
     List<RequiredRight> missing = needs.missing();
     if (!missing.isEmpty()) {
@@ -181,7 +183,8 @@ public final class GrantStatements {
   }
 
   /**
-   * dbt sends all of it in backquotes, such as {@code `group analysts`}. Libra reads such names.
+   * Parses a user or a group. dbt puts the word {@code group} inside the backquotes, as in {@code
+   * `group analysts`}, and Libra accepts that too.
    */
   private GrantChange.Principal principal() {
     String first = next();
@@ -194,7 +197,7 @@ public final class GrantStatements {
   }
 
   private LogicalPlan show(Securable object) {
-    Grants grants = Grants.present();
+    Grants grants = Grants.current();
     Caller caller = Caller.current();
     boolean seesAll = caller.isAdmin();
     if (object != null && !seesAll) {
@@ -202,12 +205,13 @@ public final class GrantStatements {
       needs.addOwnership(object, caller);
       seesAll = needs.missing().isEmpty();
     }
-    // A refusal names the owner too, so everybody may see it.
+    // Everybody may see the owner, because the error for a missing right names the owner anyway.
     Set<Grants.Grant> shown =
         new LinkedHashSet<>(
             object == null ? List.of() : CatalogObject.of(object, session).owners());
     for (Grants.Grant grant : grants.all) {
-      boolean isMeant = object == null || object.keys().contains(grant.object().key());
+      boolean isMeant =
+          object == null || object.coveringGrantKeys().contains(grant.object().grantKey());
       if (isMeant && (seesAll || caller.principals().contains(grant.principal()))) {
         shown.add(grant);
       }

@@ -49,7 +49,8 @@ public final class KeepOwner extends Rule<LogicalPlan> {
     if (owner == null || owner.equals(CurrentUserContext.getCurrentUser())) {
       return plan;
     }
-    // The rows must still have the name of the user who replaces the table.
+    // In the query, current_user() must still be the user who replaces the table, and not the
+    // owner.
     LogicalPlan command =
         plan instanceof ReplaceTableAsSelect replace
             ? CaseClass.copy(replace, "query", new UserInPlan(session).apply(replace.query()))
@@ -58,15 +59,15 @@ public final class KeepOwner extends Rule<LogicalPlan> {
     return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
   }
 
-  /** The owner of what a command replaces; null if it replaces nothing that has an owner. */
+  /** Returns the owner of the table or view that a command replaces; null if there is none. */
   private String ownerOfReplaced(LogicalPlan plan) {
     if (plan instanceof CreateViewCommand view
         && view.replace()
         && view.viewType() == PersistedView$.MODULE$) {
-      // A view reads with the rights of its owner. Only an administrator gains nothing by writing
-      // another user's view.
+      // A view reads with its owner's rights. If it kept its owner, a user who replaces it could
+      // use those rights. An administrator has them anyway.
       boolean wouldGainRights =
-          Grants.present().concern(Caller.current()) && !Caller.current().isAdmin();
+          Grants.current().checksPlansOf(Caller.current()) && !Caller.current().isAdmin();
       return wouldGainRights ? null : find(() -> CatalogObject.ownerOfTable(view.name(), session));
     }
     LogicalPlan name =
@@ -90,8 +91,8 @@ public final class KeepOwner extends Rule<LogicalPlan> {
   }
 
   /**
-   * Runs a command that takes the owner from the thread's user. Rights are not affected: they
-   * depend on {@link Caller}.
+   * Runs a command with the owner as Spark's current user, so that Spark records that owner. Rights
+   * are not affected, because they depend on {@link Caller}.
    */
   private String[] runAs(String owner, LogicalPlan command) {
     ThreadLocal<String> user = CurrentUserContext.CURRENT_USER();

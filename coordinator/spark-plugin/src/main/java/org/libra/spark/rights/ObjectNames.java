@@ -38,7 +38,8 @@ final class ObjectNames {
   }
 
   /**
-   * @param table as in the argument of a procedure: with or without the catalog
+   * Returns the table that a procedure's argument names, with or without its catalog. If the name
+   * cannot be parsed, this returns the catalog.
    */
   Securable tableIn(Securable catalog, String table) {
     try {

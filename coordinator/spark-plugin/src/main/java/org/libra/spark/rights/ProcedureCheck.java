@@ -23,7 +23,7 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class ProcedureCheck extends Rule<LogicalPlan> {
   /**
-   * Procedures of Iceberg that change nothing but the table in their first argument. Its owner may
+   * Iceberg procedures that change only the table in their first argument. The table's owner may
    * call them.
    */
   private static final Set<String> OF_TABLES =
@@ -50,9 +50,9 @@ public final class ProcedureCheck extends Rule<LogicalPlan> {
     if (!(plan instanceof Call call && call.procedure() instanceof UnresolvedProcedure procedure)) {
       return plan;
     }
-    Grants grants = Grants.present();
+    Grants grants = Grants.current();
     Caller caller = Caller.current();
-    if (grants.concern(caller)) {
+    if (grants.checksPlansOf(caller)) {
       List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
       String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
       ObjectNames names = new ObjectNames(session);
@@ -67,7 +67,7 @@ public final class ProcedureCheck extends Rule<LogicalPlan> {
     return plan;
   }
 
-  /** The argument {@code table}; null if it is missing or no text. */
+  /** Returns the value of the argument {@code table}; null if it is missing or is not a literal. */
   private static String table(Call call) {
     for (Expression argument : CollectionConverters.asJava(call.args())) {
       boolean isNamed = argument instanceof NamedArgumentExpression;

@@ -66,7 +66,7 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class RequiredRights {
 
   /**
-   * The fields of commands that name what the command is for. All other plans in a command are
+   * The names of the fields that hold a command's target. All other plans in a command are only
    * read.
    */
   private static final Set<String> TARGETS =
@@ -127,12 +127,16 @@ public final class RequiredRights {
     return !reads.isEmpty() || !writes.isEmpty();
   }
 
-  /** The names of the tables and views that the plan reads, those inside of views included. */
+  /**
+   * Returns the names of the tables and views that the plan reads, those inside of views included.
+   */
   public Set<String> reads() {
     return names(reads);
   }
 
-  /** The names of the tables and views whose rows, columns or existence the plan changes. */
+  /**
+   * Returns the names of the tables and views whose rows, columns or existence the plan changes.
+   */
   public Set<String> writes() {
     return names(writes);
   }
@@ -145,19 +149,22 @@ public final class RequiredRights {
     return names;
   }
 
-  /** Whether the plan contains code of a user. */
+  /** Returns whether the plan contains code of a user. */
   boolean runsCode() {
     return needs.stream().anyMatch(need -> need.right() == Right.CODE);
   }
 
-  /** The rights that the plan needs and nobody has granted. */
+  /** Returns the rights that the plan needs and nobody has granted. */
   List<RequiredRight> missing() {
     List<RequiredRight> missing = new ArrayList<>(needs);
-    missing.removeIf(need -> grants.allow(need) || ownsSchema(need));
+    missing.removeIf(need -> grants.allows(need) || ownsSchema(need));
     return missing;
   }
 
-  /** Whoever owns a schema owns what is in it. Spark is asked only if there is no grant. */
+  /**
+   * Returns whether the user owns the schema that contains the object. A schema's owner owns
+   * everything in it.
+   */
   private boolean ownsSchema(RequiredRight need) {
     Securable object = need.object();
     boolean isInSchema =
@@ -171,7 +178,7 @@ public final class RequiredRights {
         && need.caller().name().equals(SchemaOwner.of(schema, session));
   }
 
-  /** Adds what it takes to grant rights on this. */
+  /** Adds the right that a user needs to grant rights on this object. */
   void addOwnership(Securable object, Caller caller) {
     if (object.kind() == Securable.Kind.TABLE) {
       named(object, new Demand(Right.OWN, false), caller);
@@ -180,7 +187,7 @@ public final class RequiredRights {
     }
   }
 
-  /** Whether this thread's caller has one of these rights on a table. */
+  /** Returns whether this thread's caller has one of these rights on a table. */
   boolean allow(TableIdentifier table, List<Right> any) {
     return any.stream()
         .anyMatch(
@@ -191,7 +198,7 @@ public final class RequiredRights {
             });
   }
 
-  /** Whether this thread's caller has one of these rights on a table. */
+  /** Returns whether this thread's caller has one of these rights on a table. */
   boolean allow(CatalogPlugin catalog, Identifier table, List<Right> any) {
     return any.stream()
         .anyMatch(
@@ -268,14 +275,17 @@ public final class RequiredRights {
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
-      // Somebody asks the catalog for it.
+      // A plan contains such a node when somebody asks the catalog for a table's description.
       target(plan, new Demand(Right.SELECT, false), caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
     }
   }
 
-  /** The source of a stream: its classes differ between versions of Spark. */
+  /**
+   * Adds the rights for the source of a stream. Its fields are inspected by type, because the
+   * classes differ between versions of Spark.
+   */
   private void stream(Product source, Caller caller) {
     CatalogPlugin catalog = null;
     Table table = null;
@@ -307,10 +317,10 @@ public final class RequiredRights {
   }
 
   /**
-   * The right that a command needs on what it is for.
+   * The right that a command needs on its target.
    *
-   * @param right the right if it exists; null if none is needed
-   * @param creates whether the command creates it if it does not exist
+   * @param right the right that is needed if the target exists; null if none is needed
+   * @param creates whether the command creates a target that does not exist
    */
   private record Demand(Right right, boolean creates) {
     static final Demand NONE = new Demand(null, false);
@@ -350,7 +360,10 @@ public final class RequiredRights {
     }
   }
 
-  /** Some catalogs can move a table into another schema. */
+  /**
+   * Adds the right to create a table in the new schema, because some catalogs let RENAME move a
+   * table into another schema.
+   */
   private void addNewSchema(RenameTable rename, Caller caller) {
     List<String> name = CollectionConverters.asJava(rename.newName());
     if (rename.child() instanceof ResolvedTable table && name.size() > 1) {
@@ -366,9 +379,7 @@ public final class RequiredRights {
     }
   }
 
-  /**
-   * The files of a stream: where it notes its progress, and where it writes if that is no table.
-   */
+  /** Adds the rights for a stream's checkpoint folder, and for its sink if that is not a table. */
   private void addStream(WriteToStream stream, Caller caller) {
     if (!stream.deleteCheckpointOnStop()) {
       path(stream.resolvedCheckpointLocation(), caller);
@@ -378,7 +389,10 @@ public final class RequiredRights {
     }
   }
 
-  /** Replacing a table needs more than creating one, and adding rows to it needs less. */
+  /**
+   * Returns what a CREATE command needs if its target already exists: OWN to replace the target,
+   * and MODIFY to append to it.
+   */
   private static Demand toCreate(Product command) {
     Right ifExists = null;
     for (int i = 0; i < command.productArity(); i++) {
@@ -401,7 +415,7 @@ public final class RequiredRights {
     return new Demand(ifExists, true);
   }
 
-  /** Adds what a field of a command needs. */
+  /** Adds the rights that one field of a command needs. */
   private void element(String name, Object value, Demand demand, Caller caller) {
     if (value instanceof Option<?> option) {
       if (option.isDefined()) {
@@ -453,7 +467,7 @@ public final class RequiredRights {
         && name.equals("table")
         && parts.nonEmpty()
         && parts.head() instanceof String) {
-      // The commands of Iceberg have only the name of their table.
+      // Iceberg's commands hold only the name of their table, and not a resolved plan.
       List<String> table =
           CollectionConverters.asJava(parts).stream().map(Object::toString).toList();
       named(new ObjectNames(session).table(table), demand, caller);
@@ -467,7 +481,7 @@ public final class RequiredRights {
     }
   }
 
-  /** What a command is for. */
+  /** Adds the rights for the target of a command. */
   private void target(LogicalPlan target, Demand demand, Caller caller) {
     if (target instanceof ResolvedTable table) {
       Securable object = Securable.table(table.catalog(), table.identifier(), owner(table.table()));
@@ -498,7 +512,7 @@ public final class RequiredRights {
     }
   }
 
-  /** A table or view that need not exist, by its full name. */
+  /** Adds the rights for a table or view that is given by its full name, and may not exist. */
   private void named(Securable table, Demand demand, Caller caller) {
     List<String> name = table.name();
     String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
@@ -507,12 +521,13 @@ public final class RequiredRights {
       named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
     }
     if (writes.stream().noneMatch(it -> it.name().equals(name))) {
-      // It was not found. But the catalog may tell upper from lower case.
+      // The table was not found. A case-sensitive catalog may have it under another spelling, so
+      // the right is still required.
       need(demand.right(), table, caller);
     }
   }
 
-  /** A table or view that need not exist. */
+  /** Adds the rights for a table or view of this catalog, which may not exist. */
   private void named(CatalogPlugin catalog, Identifier identifier, Demand demand, Caller caller) {
     if (catalog.name().equals("spark_catalog") && identifier.namespace().length == 1) {
       String schema = identifier.namespace()[0];
@@ -535,7 +550,7 @@ public final class RequiredRights {
     // A command that creates a table ignores temporary views of the same name.
     boolean isTemporary =
         !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
-    // The new name of a table stays in its schema.
+    // The new name in a RENAME needs no right, because the table stays in its schema.
     if (field.equals("newName") || isTemporary) {
       return;
     }
@@ -551,8 +566,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Whether a table may exist although the catalog has answered with this error. Its owner is not
-   * known then.
+   * Returns whether a table may exist although the catalog has answered with this error. Its owner
+   * is not known then.
    */
   static boolean mayExist(Exception error) {
     return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
@@ -568,8 +583,8 @@ public final class RequiredRights {
   }
 
   /**
-   * A table as a command describes it. What differs from the table that exists is the user's
-   * choice.
+   * Adds the rights for a table definition in a command. A location or data source needs a right
+   * only if it differs from that of the existing table.
    */
   private void definition(CatalogTable table, Demand demand, Caller caller) {
     TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
@@ -587,7 +602,9 @@ public final class RequiredRights {
     identifier(name, demand, "", caller);
   }
 
-  /** The places in {@code storage} that {@code known} does not have. */
+  /**
+   * Adds the rights for the locations in {@code storage}, unless {@code known} has the same ones.
+   */
   private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
     if (!storage.locationUri().equals(known.locationUri())) {
       element("location", storage.locationUri().map(Object::toString), Demand.NONE, caller);
@@ -598,8 +615,8 @@ public final class RequiredRights {
   }
 
   /**
-   * A data source such as Kafka names its data in options of its own. So the right is one for the
-   * whole source.
+   * Adds the right for a whole data source, such as Kafka, if the plug-in cannot tell from its
+   * options which data it uses.
    */
   private void provider(String name, Caller caller) {
     String source = name.toLowerCase(Locale.ROOT);
@@ -624,7 +641,7 @@ public final class RequiredRights {
     }
   }
 
-  /** Data that is in no catalog. */
+  /** Adds the rights for data that is in no catalog, such as files or a JDBC database. */
   private void source(Object source, Caller caller) {
     if (source instanceof HadoopFsRelation files) {
       paths(files.location().rootPaths(), caller);

@@ -27,19 +27,22 @@ import org.libra.spark.usage.Operations;
 import org.sparkproject.connect.grpc.ServerCall;
 
 /**
- * Refuses plans for which their user lacks a right, and notes the tables that each operation uses.
+ * Refuses plans whose user lacks a right, and records the tables that each operation uses.
  *
- * <p>Each plan is checked twice. After its analysis, because the names and types of columns are
- * known then, though nothing may be executed. And before its execution, because a plan can be older
- * than the last revocation.
+ * <p>Each plan is checked twice. The first check follows the analysis, because the analysis reveals
+ * the names and types of columns, even if the plan never runs. The second check precedes the
+ * execution, because a right may have been revoked since the analysis.
  */
 public final class RightsCheck extends Rule<LogicalPlan> {
   private static final String ERROR_CLASS = "LIBRA_PERMISSION_DENIED";
 
-  /** SQLSTATE: insufficient privilege. */
+  /** The SQLSTATE for "insufficient privilege". */
   private static final String SQL_STATE = "42501";
 
-  /** A session that sets such a key gives names of tables another meaning. */
+  /**
+   * The prefix of the settings that define catalogs. With them, a session could make a table's name
+   * point to other data.
+   */
   private static final String CATALOGS = "spark.sql.catalog.";
 
   /** With this setting, a session says that its functions can run twice without harm. */
@@ -57,21 +60,21 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     this.session = session;
   }
 
-  /** Before the execution. */
+  /** Checks a plan just before its execution. */
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Reading the stack takes longer than all the rest, and a command always runs inside an
-    // execution.
+    // Inspecting the call stack is slow. It is needed only inside an execution, because commands
+    // always run in one.
     boolean isInExecution =
         session.sparkContext().getLocalProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
     if (isInExecution && isPartOfCommand()) {
       return plan;
     }
-    Grants grants = Grants.present();
+    Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     if (needs.hasTables()) {
-      Operations.noteTables(needs.reads(), needs.writes());
+      Operations.recordTables(needs.reads(), needs.writes());
     }
     refuse(needs, grants);
     if (Caller.current().runsAgain()
@@ -82,12 +85,13 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     return plan;
   }
 
+  /** Checks a plan just after its analysis. */
   public static void afterAnalysis(LogicalPlan plan, SparkSession session) {
-    Grants grants = Grants.present();
+    Grants grants = Grants.current();
     if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
       checkSetting(set.kv().get()._1(), grants, Caller.current());
     }
-    if (grants.concern(Caller.current())) {
+    if (grants.checksPlansOf(Caller.current())) {
       RequiredRights needs = new RequiredRights(session, grants);
       needs.add(plan, Caller.current());
       refuse(needs, grants);
@@ -96,14 +100,14 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   private static void refuse(RequiredRights needs, Grants grants) {
     Caller caller = Caller.current();
-    if (grants.concern(caller)) {
+    if (grants.checksPlansOf(caller)) {
       refuseOwnPlan(needs.missing(), grants, caller);
     }
   }
 
   /**
-   * Refuses a plan that lacks rights, unless it is a part of a view or of a command. These are
-   * checked as a whole.
+   * Refuses a plan that lacks rights, unless it is part of a view or a command. Views and commands
+   * are checked as a whole.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
@@ -114,18 +118,21 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     }
   }
 
-  /** Refuses the statement, or only notes what is missing. */
+  /** Refuses the statement if rights are enforced. Otherwise it only records the missing rights. */
   static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
-    if (!grants.bind(caller)) {
-      Operations.noteMissing(missing);
+    if (!grants.isEnforcedFor(caller)) {
+      Operations.recordMissingRights(missing);
       return;
     }
     throw denied(missing, caller);
   }
 
-  /** Libra itself checks settings that do not come as SQL. */
+  /**
+   * Refuses a SET statement that would define a catalog. Libra itself checks the settings that
+   * clients send without SQL.
+   */
   private static void checkSetting(String key, Grants grants, Caller caller) {
-    if (key.startsWith(CATALOGS) && grants.bind(caller) && !caller.isAdmin()) {
+    if (key.startsWith(CATALOGS) && grants.isEnforcedFor(caller) && !caller.isAdmin()) {
       String message =
           caller.name()
               + " may not set "
@@ -136,26 +143,27 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Checks what a request makes Spark do outside of plans. Returns whether this has ended the call.
+   * Checks the rights for actions that Spark's analyzer never sees, such as uploading a jar. If a
+   * right is missing and enforced, this ends the call and returns true.
    */
-  public static boolean refuses(ServerCall<?, ?> call, Object request, Caller caller) {
-    Grants grants = Grants.present();
-    if (!grants.concern(caller) || (caller.isAdmin() && !caller.isReader())) {
+  public static boolean closeIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
+    Grants grants = Grants.current();
+    if (!grants.checksPlansOf(caller) || (caller.isAdmin() && !caller.isReader())) {
       return false;
     }
     List<RequiredRight> missing = new ArrayList<>(needs(request, caller));
-    missing.removeIf(grants::allow);
+    missing.removeIf(grants::allows);
     if (missing.isEmpty()) {
       return false;
     }
-    Operations.noteMissing(missing);
-    if (grants.bind(caller)) {
-      Errors.close(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+    Operations.recordMissingRights(missing);
+    if (grants.isEnforcedFor(caller)) {
+      Errors.closeCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
     }
-    return grants.bind(caller);
+    return grants.isEnforcedFor(caller);
   }
 
-  /** The rights that a request needs for what Spark does outside of plans. */
+  /** Returns the rights that a request needs for actions that Spark's analyzer never sees. */
   static List<RequiredRight> needs(Object request, Caller caller) {
     if (request instanceof AddArtifactsRequest upload) {
       Stream<String> names =
@@ -174,14 +182,16 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * @param name begins with a folder that says what Spark does with the upload
+   * Returns the right that an upload needs.
+   *
+   * @param name starts with a folder that tells Spark what to do with the upload
    */
   private static Optional<RequiredRight> needOfUpload(Path name, Caller caller) {
     if (name.startsWith("jars") || name.startsWith("classes")) {
       return Optional.of(new RequiredRight(caller, Right.CODE, Securable.ALL_CODE));
     }
     if (name.startsWith("forward_to_fs") && name.getNameCount() > 1) {
-      // Spark copies it to this path of its file system.
+      // Spark copies such an upload to this path in its file system.
       Path target = Path.of("/").resolve(name.subpath(1, name.getNameCount()));
       return Optional.of(new RequiredRight(caller, Right.PATH, Securable.path(target.toString())));
     }
@@ -190,7 +200,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   /** Notes what is missing, and returns the error for it. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
-    Operations.noteMissing(missing);
+    Operations.recordMissingRights(missing);
     return Errors.of(ERROR_CLASS, SQL_STATE, message(missing, caller));
   }
 
@@ -213,7 +223,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   private static String texts(List<RequiredRight> needs) {
     return needs.stream()
-        .map(RequiredRight::text)
+        .map(RequiredRight::deniedAction)
         .distinct()
         .collect(Collectors.joining(", and may not "));
   }
@@ -227,7 +237,10 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     List<String> owners = missing.stream().map(need -> need.object().owner()).distinct().toList();
     boolean hasOwner = owners.size() == 1 && !owners.get(0).isEmpty();
     String grants =
-        missing.stream().map(RequiredRight::grant).distinct().collect(Collectors.joining("; "));
+        missing.stream()
+            .map(RequiredRight::grantStatement)
+            .distinct()
+            .collect(Collectors.joining("; "));
     return "Ask "
         + (hasOwner ? "the owner " + owners.get(0) + " or " : "")
         + "an administrator to run: "
@@ -235,18 +248,17 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Spark first analyses the inside of a view alone, as if the caller had written it. The whole
-   * plan comes later.
+   * Returns whether Spark is analyzing the body of a view. Spark does that separately, as if the
+   * caller had written the body. The whole plan is checked later.
    */
   private static boolean isInsideView() {
     return CallStack.isInViewResolution();
   }
 
   /**
-   * Whether a command runs this plan as a part of its work. The command itself was checked. For
-   * example, CREATE TABLE … AS writes its rows with a second command, and a write refreshes what
-   * Spark keeps of the table. So do the procedures of Iceberg: {@link ProcedureCheck} has checked
-   * their CALL.
+   * Returns whether a command runs this plan as part of its work. Then the command itself was
+   * already checked. For example, CREATE TABLE … AS writes its rows with a second command.
+   * Iceberg's procedures count too, because {@link ProcedureCheck} has checked their CALL.
    */
   private static boolean isPartOfCommand() {
     return CallStack.isInCommand(name -> CommandRights.of(name) != null);

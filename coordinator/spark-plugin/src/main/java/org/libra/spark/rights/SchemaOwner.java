@@ -14,10 +14,10 @@ import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Notes who creates a schema, in a property of the schema.
+ * Records the creator of a schema in a property of the schema.
  *
- * <p>Spark notes it too. But a Hive metastore then has the user that runs Spark, as it does not for
- * tables.
+ * <p>Spark records an owner too. But a Hive metastore stores the user that runs Spark as the owner
+ * of each schema.
  */
 public final class SchemaOwner extends Rule<LogicalPlan> {
   private static final String OWNER = "libra.owner";
@@ -50,7 +50,7 @@ public final class SchemaOwner extends Rule<LogicalPlan> {
     return new ObjectNames(session).schema(parts).name().get(0).equals("spark_catalog");
   }
 
-  /** The user who has created a schema; null if that is not known. */
+  /** Returns the user who has created a schema; null if that is not known. */
   static String of(Securable schema, SparkSession session) {
     List<String> name = schema.name();
     try {

@@ -26,9 +26,7 @@ import org.libra.spark.grants.Right;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
-/**
- * Makes lists of tables and views shorter: they have only those that the user may read or change.
- */
+/** Filters lists of tables and views, so that users see only those that they may read or change. */
 public final class VisibleTables extends Rule<LogicalPlan> {
   private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
 
@@ -40,7 +38,7 @@ public final class VisibleTables extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!Grants.present().bind(Caller.current()) || Caller.current().isAdmin()) {
+    if (!Grants.current().isEnforcedFor(Caller.current()) || Caller.current().isAdmin()) {
       return plan;
     }
     if (plan instanceof ShowTables tables
@@ -60,7 +58,7 @@ public final class VisibleTables extends Rule<LogicalPlan> {
     return plan;
   }
 
-  /** The same schema, in a catalog that lists fewer tables. */
+  /** Returns the same schema in a proxy catalog, which lists only the visible tables. */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();
     if (!(catalog instanceof TableCatalog) || Delegate.isProxy(catalog)) {
@@ -80,13 +78,16 @@ public final class VisibleTables extends Rule<LogicalPlan> {
     return schema.copy(visible, schema.namespace(), schema.metadata());
   }
 
-  /** These commands ask Spark's own catalog, which cannot be replaced. So they run here. */
+  /**
+   * Runs a SHOW command now, and filters its rows. These commands use Spark's own catalog, for
+   * which no proxy is possible.
+   */
   private LogicalPlan filtered(RunnableCommand command) {
     List<Row> visible = new ArrayList<>();
     for (Row row : CollectionConverters.asJava(command.run(session))) {
       boolean isTemporary = row.getBoolean(2);
       TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
-      if (isTemporary || new RequiredRights(session, Grants.present()).allow(table, ANY)) {
+      if (isTemporary || new RequiredRights(session, Grants.current()).allow(table, ANY)) {
         visible.add(row);
       }
     }
@@ -95,6 +96,6 @@ public final class VisibleTables extends Rule<LogicalPlan> {
   }
 
   private boolean isVisible(CatalogPlugin catalog, Identifier table) {
-    return new RequiredRights(session, Grants.present()).allow(catalog, table, ANY);
+    return new RequiredRights(session, Grants.current()).allow(catalog, table, ANY);
   }
 }

@@ -37,14 +37,14 @@ import org.libra.spark.rights.ClientPlans;
 import scala.Option;
 
 /**
- * The calls that create objects of which Spark does not keep the definition: views of DataFrames
- * and of files, and functions with code of the client or of a class. They are repeated as they
- * came.
+ * Records the requests that create objects whose definitions Spark does not keep, so that another
+ * server can repeat them. These objects are views of DataFrames, views of files, and functions that
+ * are not written in SQL.
  */
 final class SessionCalls {
   private static final int MAX_NOTED = 1_000;
 
-  /** A call can wait this long for its end while other statements of the session end. */
+  /** How long a recorded request is kept while its object does not exist yet. */
   private static final Duration NOTED_FOR = Duration.ofMinutes(10);
 
   private static final Pattern CREATE = word("CREATE");
@@ -53,8 +53,8 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * These find in scripts and in the texts of {@code EXECUTE IMMEDIATE} what the parser finds in
-   * other statements.
+   * These patterns search scripts and {@code EXECUTE IMMEDIATE}, whose inner statements the parser
+   * does not show.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
 
@@ -62,7 +62,10 @@ final class SessionCalls {
 
   private final SessionHolder holder;
 
-  /** By kind and name. A call that fails creates nothing, so nobody takes it. */
+  /**
+   * The recorded requests, by the kind and name of their object. The entry of a failed request
+   * simply expires.
+   */
   private final Map<String, RecordedCall> noted =
       CacheBuilder.newBuilder()
           .maximumSize(MAX_NOTED)
@@ -73,7 +76,7 @@ final class SessionCalls {
   /** The global temporary views that the session has tried to create. */
   private final Set<String> globalViews = ConcurrentHashMap.newKeySet();
 
-  /** What cannot be kept, with the reason. */
+  /** The objects that cannot be restored on another server, each with the reason. */
   private final Map<String, String> lost = new ConcurrentHashMap<>();
 
   SessionCalls(SessionHolder holder) {
@@ -93,8 +96,10 @@ final class SessionCalls {
   }
 
   /**
-   * What a call depends on. {@code name} is that of its object, {@code value} that of its entry in
-   * the log.
+   * Returns what a recorded request depends on.
+   *
+   * @param name the name of the object that the request has created
+   * @param value the request as JSON, as it stands in the session's log
    */
   static SessionLog.Call dependencies(String name, String value) {
     try {
@@ -114,12 +119,18 @@ final class SessionCalls {
     }
   }
 
-  /** False if {@link #note} certainly finds nothing in the plan. */
+  /**
+   * Returns false if the plan certainly creates no object. This is a fast test before {@link
+   * #note}.
+   */
   static boolean mayCreate(Plan plan) {
     return !plan.hasRoot() || isWorthParsing(plan.getRoot().getSql().getQuery());
   }
 
-  /** The words are found one by one, because comments can stand between them. */
+  /**
+   * Returns whether the SQL may create such an object. Each keyword is searched separately, because
+   * comments can stand between them.
+   */
   private static boolean isWorthParsing(String sql) {
     return (TEMPORARY.matcher(sql).find() && CREATE.matcher(sql).find())
         || (ADD.matcher(sql).find() && FILE.matcher(sql).find());
@@ -131,7 +142,7 @@ final class SessionCalls {
     try {
       plan = ClientPlans.unpacked(sent);
     } catch (IOException unreadable) {
-      // If it creates an object, that object is named as lost.
+      // If this plan creates an object, Libra later reports that object as lost.
       return;
     }
     if (plan.hasRoot()) {
@@ -174,21 +185,21 @@ final class SessionCalls {
     }
   }
 
-  /** The name that Spark gives to the view of a DataFrame. */
+  /** Returns the name that Spark gives to the view of a DataFrame. */
   private String unquoted(String name) {
     try {
       return name.contains("`")
           ? holder.session().sessionState().sqlParser().parseTableIdentifier(name).table()
           : name;
     } catch (Exception unreadable) {
-      // The client gets Spark's own error.
+      // Spark will report the syntax error to the client.
       return name;
     }
   }
 
   /**
-   * Of all SQL, only views of files and functions of classes have to be repeated. Global views and
-   * added files cannot be kept.
+   * Records SQL that creates a view of files, or a function from a class. Global views and added
+   * files are recorded as not restorable.
    */
   private void noteSql(String sql) {
     if (!isWorthParsing(sql)) {
@@ -216,7 +227,7 @@ final class SessionCalls {
         }
       }
     } catch (Exception unreadable) {
-      // The client gets Spark's own error.
+      // Spark will report the syntax error to the client.
     }
   }
 
@@ -233,12 +244,12 @@ final class SessionCalls {
     noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
   }
 
-  /** The call that has created the object. Null if there was none. */
+  /** Removes and returns the request that has created the object; null if there was none. */
   RecordedCall take(String kind, String name) {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
-  /** Adds to the log what cannot be kept. */
+  /** Adds the objects that cannot be restored to the log. */
   void addLosses(SessionLog log) {
     for (String what : Set.copyOf(lost.keySet())) {
       log.setLoss(what, lost.remove(what));
@@ -252,7 +263,7 @@ final class SessionCalls {
     log.setLoss("pipelines", hasPipelines ? "they belong to the server; define them again" : null);
   }
 
-  /** Makes a call again. */
+  /** Repeats a recorded request in this session. */
   void repeat(RecordedCall recorded) throws Exception {
     SparkSession session = holder.session();
     if (recorded.sql() != null) {

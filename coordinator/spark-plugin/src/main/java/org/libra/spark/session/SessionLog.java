@@ -13,18 +13,18 @@ import java.util.stream.Stream;
 import org.libra.spark.protocol.Json;
 
 /**
- * What has changed a session since it was opened, in order. Applied to a new session, it gives an
- * equal one.
+ * The changes of a session since it was opened, in order. Applying them to a new session gives an
+ * equal session.
  *
- * <p>An entry stays as long as the session's state depends on it. A DataFrame's view depends on
- * what was there when it was created: its entry is the call that created it, and Spark resolves
- * names in that call at once.
+ * <p>An entry stays as long as the session's state depends on it. For example, Spark resolves the
+ * names in a DataFrame when its view is created. So the log keeps the older objects that the view
+ * used, even if they were replaced later.
  */
 final class SessionLog {
-  /** The kind of an entry that names what a session loses with its server. */
+  /** The kind of an entry that names an object that cannot be restored on another server. */
   static final String LOST = "lost";
 
-  /** The objects that each later call can depend on, although it does not name them. */
+  /** The kinds of objects on which any later call may depend without naming them. */
   private static final Set<String> AMBIENT = Set.of("setting", "schema", "path");
 
   /**
@@ -68,7 +68,7 @@ final class SessionLog {
     return entries;
   }
 
-  /** The number of the last change. */
+  /** Returns the number of the last change. */
   long last() {
     return last;
   }
@@ -79,7 +79,10 @@ final class SessionLog {
     removeUnused();
   }
 
-  /** Notes why something cannot be restored; null if it can, or no longer exists. */
+  /**
+   * Records why an object cannot be restored. {@code why} is null if the object can be restored
+   * again, or no longer exists.
+   */
   void setLoss(String what, String why) {
     String value = why == null ? "" : Json.write(why);
     Stream<Entry> known =
@@ -110,8 +113,8 @@ final class SessionLog {
   }
 
   /**
-   * Whether one of the calls needs an entry that {@code later} has replaced. {@code later} itself
-   * can be that call.
+   * Returns whether a call still needs {@code entry}, although {@code later} has replaced it. That
+   * call can be {@code later} itself.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -119,8 +122,8 @@ final class SessionLog {
   }
 
   /**
-   * Nothing has to be removed that no earlier entry creates. But settings and the schema exist in a
-   * new session too.
+   * Drops the entries that remove an object which no earlier entry creates. Those for settings,
+   * schema and path stay, because a new session has such objects too.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();
@@ -135,8 +138,8 @@ final class SessionLog {
   }
 
   /**
-   * Whether the call needs an object as it was then. What it names can itself refer to others by
-   * name.
+   * Returns whether a call may need this version of an object. If the call names any other object,
+   * the answer is yes, because that object may refer to this one.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

@@ -51,23 +51,23 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class SessionObjects {
 
-  /** What Spark shows as the class of functions whose bodies are SQL. */
+  /** The class name that Spark reports for functions that are written in SQL. */
   private static final String SQL_FUNCTION = "sqlFunction.";
 
-  /** What Spark shows as the source of functions from {@code CREATE FUNCTION … AS 'class'}. */
+  /** The source that Spark reports for functions from {@code CREATE FUNCTION … AS 'class'}. */
   private static final String CLASS_FUNCTION = "hive";
 
   /**
    * An object of a session.
    *
-   * @param identity equal to that of an earlier call only if the object has not changed since
-   * @param definition all that is needed to create it again, as JSON. Null if Spark no longer has
-   *     that
+   * @param identity a value that stays equal only while the object does not change
+   * @param definition gives the JSON from which the object can be created again, or null if Spark
+   *     has not kept the definition
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
-     * What {@link #compare} needs to tell whether a repeated call has created an equal object. Null
-     * if it always does.
+     * Returns the fingerprint with which {@link #compare} checks a restored object; null if no
+     * check is needed.
      */
     Fingerprint fingerprint() {
       if (identity instanceof TemporaryViewRelation view) {
@@ -94,7 +94,7 @@ final class SessionObjects {
     return session.sessionState().catalogManager();
   }
 
-  /** All objects. The keys are kind and name. */
+  /** Returns all objects of the session, by kind and name. */
   Map<List<String>, Found> all() {
     Map<List<String>, Found> found = new LinkedHashMap<>();
     SQLConf conf = session.sessionState().conf();
@@ -127,8 +127,8 @@ final class SessionObjects {
             TableFunctionRegistry$.MODULE$.builtin())
         .forEach(
             (name, function) -> {
-              // Spark allows a function and a table function of one name. The log has room for one,
-              // and names the other.
+              // Spark allows a function and a table function with the same name. The log keeps the
+              // function, and reports the table function as lost.
               if (found.putIfAbsent(
                       List.of("function", name), new Found(function, () -> describe(function)))
                   != null) {
@@ -145,7 +145,7 @@ final class SessionObjects {
   }
 
   /**
-   * The temporary functions. Spark's own list lacks those that have the name of a built-in
+   * Returns the temporary functions. Spark's own list lacks those that have the name of a built-in
    * function.
    */
   private static Map<String, ExpressionInfo> functions(
@@ -163,11 +163,11 @@ final class SessionObjects {
   }
 
   /**
-   * Checks that a repeated call has created an object that is equal to the lost one. First gives a
-   * view its old seeds.
+   * Checks that a repeated call has created an object that equals the lost one. A view first gets
+   * its old random seeds back.
    *
-   * @param fingerprint that of the lost object. It is missing if an earlier release of the plug-in
-   *     has noted the call
+   * @param fingerprint the fingerprint of the lost object; null if an earlier release of the
+   *     plug-in has recorded the call
    * @throws IllegalStateException if the objects differ
    */
   void compare(String kind, String name, Fingerprint fingerprint) {
@@ -180,8 +180,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // That release has forgotten each view that was replaced by a view of itself. The call then
-    // reads the table.
+    // The earlier release did not keep a view that a new view of the same name had read. The
+    // repeated call would read a table of that name instead.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -252,8 +252,8 @@ final class SessionObjects {
   }
 
   /**
-   * Spark's own method changes the case of the name, according to a setting that may have changed
-   * since.
+   * Stores a view under exactly this name. Spark's own method may change the name's case, depending
+   * on a setting that may have changed since.
    */
   private void putView(String name, TemporaryViewRelation view) {
     synchronized (catalog()) {
@@ -261,7 +261,10 @@ final class SessionObjects {
     }
   }
 
-  /** Null for a view that has no text: it comes from a DataFrame, or from files. */
+  /**
+   * Returns a view's definition as JSON; null for a view of a DataFrame or of files, which has no
+   * SQL text.
+   */
   private static String describe(TemporaryViewRelation view) {
     CatalogTable table = view.tableMeta();
     if (table.viewText().isEmpty() || view.plan().isDefined()) {
@@ -295,14 +298,14 @@ final class SessionObjects {
     return new TemporaryViewRelation(CaseClass.create(CatalogTable.class, fields), Option.empty());
   }
 
-  /** Null for a function that has no text: a client or a jar has its code. */
+  /** Returns a function's definition; null if the function is not written in SQL. */
   private static String describe(ExpressionInfo function) {
     return SQL_FUNCTION.equals(function.getClassName()) ? function.getUsage() : null;
   }
 
   private void register(String name, String definition) {
-    // As Spark stores functions of a catalog: the number of the part, in three digits, and the
-    // part.
+    // Spark stores a function's text in parts, each prefixed with a three-digit number. Here there
+    // is only part 000.
     FunctionResource text = new FunctionResource(FileResource$.MODULE$, "000" + definition);
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new FunctionIdentifier(name));
@@ -322,7 +325,7 @@ final class SessionObjects {
     return PrivateMembers.variables(catalogs().tempVariableManager());
   }
 
-  /** The value is a row in the format that Spark writes to disk, so that no digit is lost. */
+  /** Returns a variable's definition as JSON. */
   private static String describe(VariableDefinition variable) {
     Literal value = variable.currentValue();
     StructType row = new StructType().add("value", value.dataType());

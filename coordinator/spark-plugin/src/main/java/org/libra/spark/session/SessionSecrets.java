@@ -32,8 +32,7 @@ final class SessionSecrets {
   private static final String FOLDER = "keys";
 
   /**
-   * Begins each encrypted value. The name of the key's file and the data follow. Other values are
-   * JSON.
+   * The prefix of an encrypted value. The name of the key's file and the encrypted data follow it.
    */
   private static final String PREFIX = "encrypted:";
 
@@ -42,14 +41,14 @@ final class SessionSecrets {
   private static final int TAG_BITS = 128;
 
   /**
-   * The settings and options whose values Spark hides on its web page, if the server sets nothing
-   * else.
+   * Matches the names of secret settings and options. This is Spark's default for {@code
+   * spark.redaction.regex}.
    */
   private static final String SPARKS_PATTERN = "(?i)secret|password|token|access[.]?key";
 
   private static final FsPermission OWNER_ONLY = new FsPermission((short) 0600);
 
-  /** By the names of their files. */
+  /** The encryption keys that this server has loaded, by the names of their files. */
   private static final Map<String, byte[]> KEYS = new ConcurrentHashMap<>();
 
   private final SharedFolder folder;
@@ -80,7 +79,7 @@ final class SessionSecrets {
     return PREFIX + name + ":" + Base64.getEncoder().encodeToString(all);
   }
 
-  /** The value that {@link #hide} has got. */
+  /** Decrypts a value that {@link #hide} has encrypted. Other values stay as they are. */
   String reveal(String value) throws IOException, GeneralSecurityException {
     if (!value.startsWith(PREFIX)) {
       return value;
@@ -108,7 +107,9 @@ final class SessionSecrets {
     return cipher;
   }
 
-  /** The name of a key that all servers can read. The first server writes one. */
+  /**
+   * Returns the name of a key that all servers can read. If there is no key yet, this creates one.
+   */
   private String presentKey() throws IOException {
     if (!KEYS.isEmpty()) {
       return KEYS.keySet().iterator().next();
@@ -117,7 +118,7 @@ final class SessionSecrets {
     FileSystem files = folder.files(keys);
     FileStatus[] known = files.exists(keys) ? files.listStatus(keys) : new FileStatus[0];
     for (FileStatus file : known) {
-      // An empty file is being written.
+      // A shorter file is still being written by another server.
       if (file.getLen() == KEY_BYTES) {
         return file.getPath().getName();
       }

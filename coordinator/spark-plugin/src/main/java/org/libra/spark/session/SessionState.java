@@ -21,7 +21,7 @@ import org.libra.spark.session.SessionObjects.Found;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The state of one session: a log of what makes it differ from a new one. */
+/** The state of one session, as a log of the changes that distinguish it from a new session. */
 final class SessionState {
   private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
 
@@ -32,10 +32,12 @@ final class SessionState {
   private final SessionSecrets secrets;
   private SessionLog log = new SessionLog(0, List.of());
 
-  /** The answer of {@link #restore}. {@code null} before it has run. */
+  /** The result of {@link #restore}; null until it has run. */
   private List<NotRestored> notRestored;
 
-  /** The objects that the log describes, or that a new session has too. */
+  /**
+   * The session's objects when it was last inspected. New changes are found by comparing with them.
+   */
   private Map<List<String>, Found> known = Map.of();
 
   SessionState(SessionHolder holder) {
@@ -49,7 +51,7 @@ final class SessionState {
   /** Deletes the uploads of a closed session. */
   synchronized void end() {
     uploads.delete(log);
-    // A repeated call must not remove the references of other sessions.
+    // Empty the log, so that a second call does not remove the references of other sessions.
     log = new SessionLog(log.last(), List.of());
   }
 
@@ -91,16 +93,16 @@ final class SessionState {
         fail(message.kind() + " " + message.name(), error, failed);
       }
     }
-    // By kind and name: why the last entry of an object has failed.
+    // The error of each object that could not be restored, by kind and name.
     Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
-      // Spark has copied the views and functions of a clone. A repeated call would read these
-      // copies.
+      // Spark has already copied the views and functions of a clone. They are skipped, because a
+      // repeated call would read those copies.
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
       CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.actAs(), ""));
-      Caller.set(Caller.RESTORER);
+      Caller.set(Caller.SESSION_RESTORER);
       try {
         holder.withSession(
             session -> {
@@ -117,7 +119,7 @@ final class SessionState {
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
           if (canBeCall(object.get(0))) {
-            // The user hears of it once. It must not come back with the next move.
+            // Record the object as removed, so that the next move does not report it again.
             log.add(object.get(0), object.get(1), "", null);
           }
         });
@@ -150,7 +152,8 @@ final class SessionState {
     } catch (Exception error) {
       errors.put(key(entry), error);
       if (canBeCall(entry.kind())) {
-        // Neither an earlier object of this name nor a different one may take its place.
+        // Drop the object, so that neither an earlier version nor a wrong one stays under this
+        // name.
         objects.drop(entry.kind(), entry.name());
       }
     }
@@ -158,7 +161,8 @@ final class SessionState {
 
   private void repeat(SessionLog.Entry entry) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
-    // The log may have an earlier object of this name for other calls, and not its removal.
+    // An earlier object of this name may have been restored only for other calls. It must go before
+    // this one is created.
     if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }
@@ -206,7 +210,7 @@ final class SessionState {
     String definition = found.definition().get();
     RecordedCall call = calls.take(kind, name);
     if (definition == null && call == null) {
-      // An earlier object of this name must not come back.
+      // Record a removal, so that a move does not restore an earlier object of this name.
       remove(kind, name, "only Spark has its definition");
       return;
     }
@@ -226,7 +230,9 @@ final class SessionState {
   }
 
   /**
-   * @param loss why the object that the session has now cannot be restored; null if it has none
+   * Records that an object was removed.
+   *
+   * @param loss why its replacement cannot be restored; null if there is no replacement
    */
   private void remove(String kind, String name, String loss) {
     log.add(kind, name, "", null);

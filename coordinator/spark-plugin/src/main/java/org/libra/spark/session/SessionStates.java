@@ -18,27 +18,29 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * The state of this server's sessions, for Libra, which keeps a copy of it. When a server is lost,
+ * Tracks the state of this server's sessions, so that Libra can keep a copy. When a server is lost,
  * Libra restores its sessions on another one.
  *
- * <p>Only sessions that Libra has opened with {@link #open} are looked at.
+ * <p>Only the sessions that Libra has opened with {@link #open} are tracked.
  */
 public final class SessionStates {
   private static final Logger LOG = LoggerFactory.getLogger(SessionStates.class);
 
-  /** By session. {@link #open} removes those that Spark has closed. */
+  /**
+   * The state of each tracked session. {@link #open} removes the sessions that Spark has closed.
+   */
   private static final Map<SessionHolder, SessionState> STATES = new ConcurrentHashMap<>();
 
   /**
-   * The sessions that move to another server, each with the start of its move by {@link
-   * System#nanoTime}.
+   * The sessions that are moving to another server, each with the {@link System#nanoTime} at which
+   * its move began.
    */
   private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
 
   /**
-   * How long the calls of such a session are refused. By then all coordinators know of the move, or
-   * the move has failed. Libra then needs the session again, to stop the statements that it has
-   * left here.
+   * How long the calls of a moving session are refused. After that time, the move has failed or all
+   * coordinators know of it. Libra must then reach the session again, to stop the statements that
+   * still run here.
    */
   private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -101,15 +103,15 @@ public final class SessionStates {
   }
 
   /**
-   * Notes a client's call, if it can create an object whose definition Spark does not keep.
+   * Records a client's request if it can create an object whose definition Spark does not keep.
    *
-   * @return whether the call is refused, because the session moves to another server
+   * @return true if the request must be refused, because its session is moving to another server
    */
-  public static boolean note(Object message) {
+  public static boolean recordOrRefuse(Object message) {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
-      // Most plans are queries. To find the session would take longer than all else that the
-      // plug-in does for them.
+      // Most plans are queries. They skip the lookup of the session, which would be the slowest
+      // step of the plug-in.
       if (HANDED_OVER.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
         return false;
       }

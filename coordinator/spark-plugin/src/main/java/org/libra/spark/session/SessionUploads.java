@@ -45,7 +45,7 @@ final class SessionUploads {
   private static final Logger LOG = LoggerFactory.getLogger(SessionUploads.class);
   private static final String FOLDER = "uploads";
 
-  /** How the names of rows begin. */
+  /** The name prefix of uploads that contain the rows of a DataFrame. */
   private static final String ROWS = "cache/";
 
   private static final int KEY_BYTES = 32;
@@ -56,7 +56,10 @@ final class SessionUploads {
    */
   private static final String SHARED = ".shared";
 
-  /** Settings with the maximum size of the uploads that are kept: of one session, and of all. */
+  /**
+   * The settings that limit the size of the stored uploads: for one session, and for all sessions
+   * together.
+   */
   private static final String SESSION_LIMIT = "spark.libra.uploads.maxPerSession";
 
   private static final String TOTAL_LIMIT = "spark.libra.uploads.maxTotal";
@@ -64,7 +67,7 @@ final class SessionUploads {
   private final SessionHolder holder;
   private final SharedFolder folder;
 
-  /** The names of uploads that are not kept yet. */
+  /** The names of the uploads that have not been stored yet. */
   private final Set<String> noted = ConcurrentHashMap.newKeySet();
 
   SessionUploads(SessionHolder holder) {
@@ -79,7 +82,7 @@ final class SessionUploads {
     }
   }
 
-  /** Keeps what was uploaded since the last call. */
+  /** Stores the files that were uploaded since the last call, and adds them to the log. */
   void save(SessionLog log) {
     for (String name : Set.copyOf(noted)) {
       noted.remove(name);
@@ -124,7 +127,7 @@ final class SessionUploads {
     return uploads;
   }
 
-  /** The data of an upload, as Spark keeps it. */
+  /** Returns the data of an upload, as Spark keeps it. */
   private InputStream open(String name) throws IOException {
     ArtifactManager artifacts = holder.artifactManager();
     if (!name.startsWith(ROWS)) {
@@ -161,7 +164,7 @@ final class SessionUploads {
     return cipher;
   }
 
-  /** Uploads a file again, as the client did. */
+  /** Adds a stored upload to the session, as if the client had sent it again. */
   void restore(String name, Upload upload) throws IOException, GeneralSecurityException {
     Path file = new Path(upload.file());
     Cipher cipher = cipher(Cipher.DECRYPT_MODE, upload.key());
@@ -172,7 +175,7 @@ final class SessionUploads {
     int fragment = name.indexOf('#');
     Option<String> unpackedAs =
         fragment < 0 ? Option.empty() : Option.apply(name.substring(fragment + 1));
-    // Spark moves the file.
+    // Spark takes over the temporary copy by moving it.
     holder.addArtifact(java.nio.file.Path.of(withoutFragment(name)), copy, unpackedAs);
     Files.deleteIfExists(copy);
   }
@@ -215,7 +218,7 @@ final class SessionUploads {
     files.delete(file, false);
   }
 
-  /** The name of an archive can end with that of the folder for its content. */
+  /** Removes the part after {@code #}, which names the folder into which an archive is unpacked. */
   private static String withoutFragment(String name) {
     int fragment = name.indexOf('#');
     return fragment < 0 ? name : name.substring(0, fragment);

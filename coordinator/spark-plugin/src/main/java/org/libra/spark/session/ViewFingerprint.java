@@ -56,7 +56,7 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class ViewFingerprint {
 
-  /** Fields with numbers that each process counts up. */
+  /** Fields that hold ids from a counter, which differ between processes. */
   private static final Set<String> COUNTERS = Set.of("id", "cteId", "loopId");
 
   /** Fields that depend on the server or the time, and do not change rows. */
@@ -72,7 +72,7 @@ final class ViewFingerprint {
 
   private final Hasher hash = Hashing.sha256().newHasher();
 
-  /** For each id of this process, a label that is the same in all processes. */
+  /** Maps each id of this process to a label that is the same in all processes. */
   private final Map<Object, String> labels = new HashMap<>();
 
   private final SortedSet<String> tables = new TreeSet<>();
@@ -108,7 +108,7 @@ final class ViewFingerprint {
         null);
   }
 
-  /** Whether the plan has this fingerprint. */
+  /** Returns whether the plan has this fingerprint. */
   static boolean matches(LogicalPlan plan, Fingerprint other) {
     Fingerprint own = of(plan);
     return own.spark().equals(other.spark())
@@ -116,7 +116,7 @@ final class ViewFingerprint {
         : own.outline().equals(other.outline());
   }
 
-  /** Whether the plan reads a table of this name, in any schema. */
+  /** Returns whether the plan reads a table of this name, in any schema. */
   static boolean readsTable(LogicalPlan plan, String name) {
     ViewFingerprint found = new ViewFingerprint();
     found.addPlan(plan, true);
@@ -125,8 +125,8 @@ final class ViewFingerprint {
   }
 
   /**
-   * The plan with the seeds of the lost view, so that {@code rand()} and {@code uuid()} give the
-   * same values.
+   * Returns the plan with the seeds of the lost view, so that {@code rand()} and {@code uuid()}
+   * give the same values.
    */
   static LogicalPlan withSeeds(LogicalPlan plan, Fingerprint fingerprint) {
     if (fingerprint == null) {
@@ -148,7 +148,8 @@ final class ViewFingerprint {
                   return it;
                 }
                 Expression seeded = random.withNewSeed(wanted);
-                // The function uniform forgets its time zone with its seed.
+                // Spark's function uniform() loses its time zone when it gets a new seed, so the
+                // zone is set again.
                 return it instanceof TimeZoneAwareExpression zoned && zoned.timeZoneId().isDefined()
                     ? (Expression)
                         ((TimeZoneAwareExpression) seeded).withTimeZone(zoned.timeZoneId().get())
@@ -163,7 +164,9 @@ final class ViewFingerprint {
   }
 
   /**
-   * @param usesAllColumns whether the node above depends on all columns of this one, as {@code
+   * Adds a node and its children to the hash.
+   *
+   * @param usesAllColumns whether the parent node depends on all columns of this node, as {@code
    *     EXCEPT} does
    */
   private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
@@ -188,7 +191,10 @@ final class ViewFingerprint {
     }
   }
 
-  /** Null if the node reads no table and no files. */
+  /**
+   * Returns the name of the table that a node reads; empty for plain files, and null for all other
+   * nodes.
+   */
   private static String tableName(LogicalPlan plan) {
     if (plan instanceof LogicalRelation table) {
       return table.catalogTable().isDefined() ? table.catalogTable().get().qualifiedName() : "";
@@ -216,7 +222,10 @@ final class ViewFingerprint {
     }
   }
 
-  /** Spark computes some rows while it resolves a DataFrame, for example those of {@code tail}. */
+  /**
+   * Adds the rows that are part of the plan. Spark computes some rows while it resolves a
+   * DataFrame, for example for {@code tail}.
+   */
   private void addRows(LocalRelation local) {
     UnsafeProjection toBytes = null;
     for (InternalRow row : CollectionConverters.asJava(local.data())) {
@@ -241,19 +250,22 @@ final class ViewFingerprint {
     }
   }
 
-  /** Whether the value is a child of the node, or a list of its children. */
+  /** Returns whether the value is a child of the node, or a list of its children. */
   private static boolean isChild(Object value, LogicalPlan node) {
     Object first =
         value instanceof scala.collection.Seq<?> list && list.nonEmpty() ? list.head() : value;
     return CollectionConverters.asJava(node.children()).stream().anyMatch(child -> child == first);
   }
 
-  /** Leaves out objects of unknown classes, because their texts may contain addresses. */
+  /**
+   * Adds a value to the hash. Objects of unknown classes are left out, because their texts may
+   * contain memory addresses.
+   */
   private void addValue(Object value) {
     if (value instanceof LogicalPlan plan) {
       addPlan(plan, true);
     } else if (value instanceof Attribute column) {
-      // Without the name: some names that Spark invents contain ids.
+      // The column's name is left out, because names that Spark generates can contain ids.
       addLabel(column.exprId());
       addValue(column.dataType());
     } else if (value instanceof Alias alias) {

@@ -36,10 +36,13 @@ public final class FileSystemLock {
   private static final long DEAD_AFTER_NANOS = TimeUnit.SECONDS.toNanos(20);
   private static final long FIRST_PAUSE_MS = 5;
   private static final long LONGEST_PAUSE_MS = 200;
-  // Plug-ins of other releases read these names.
+  // These file names must not change, because plug-ins of other releases read them.
   private static final String TICKET = "turn-";
 
-  /** A ticket without a number. It may get a lower number than the tickets that exist. */
+  /**
+   * The prefix of a ticket that has no number yet. Others wait for it, because it may get a lower
+   * number than theirs.
+   */
   private static final String CHOOSING = "turn-choosing-";
 
   private static final String EXCLUSIVE = "-x-";
@@ -52,7 +55,7 @@ public final class FileSystemLock {
   private final Path folder;
   private final boolean isExclusive;
 
-  /** The end of the names of this lock's ticket and heartbeats. */
+  /** The suffix of the file names of this lock's ticket and heartbeats. */
   private final String id = UUID.randomUUID().toString();
 
   private final CountDownLatch released = new CountDownLatch(1);
@@ -70,17 +73,17 @@ public final class FileSystemLock {
   }
 
   /**
-   * Waits for the lock.
+   * Waits until this server has the lock.
    *
-   * @param table what the lock protects, in the words of users
-   * @param folder names the lock; other files in it are ignored
-   * @param isExclusive false to share the lock with others that do
+   * @param table what the lock protects, for messages to users
+   * @param folder the folder that stands for the lock; other files in it are ignored
+   * @param isExclusive false for a shared lock
    */
   @SuppressWarnings("try")
   public static FileSystemLock take(String table, FileSystem fs, Path folder, boolean isExclusive)
       throws IOException, InterruptedException {
     FileSystemLock lock = new FileSystemLock(table, fs, folder, isExclusive);
-    try (Operations.Wait wait = Operations.waitFor(table, () -> lock.earlier)) {
+    try (Operations.Wait wait = Operations.beginLockWait(table, () -> lock.earlier)) {
       lock.chooseNumber();
       lock.startHeartbeats();
       lock.await();
@@ -92,9 +95,9 @@ public final class FileSystemLock {
   }
 
   private void chooseNumber() throws IOException {
-    // Others can read from the name which operation they wait for. A job group of a batch can be
-    // any text.
-    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.request() + OPERATION_END + id;
+    // The name tells other servers which operation they wait for. A batch's job group is left out,
+    // because it can be any text.
+    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.requestId() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
     ticket = choosing;
     Folders.createEmptyFile(fs, choosing);
@@ -102,13 +105,13 @@ public final class FileSystemLock {
     for (FileStatus other : Folders.list(fs, folder)) {
       last = Math.max(last, number(other.getPath().getName()));
     }
-    // Names are in the order of numbers.
+    // The number is padded with zeros, so that the names sort in the order of their numbers.
     Path numbered = new Path(folder, String.format("%s%019d%s", TICKET, last + 1, name));
     Folders.createEmptyFile(fs, numbered);
     ticket = numbered;
     if (!fs.delete(choosing, false)) {
-      // Others have stopped waiting for this ticket, so its number may be before that of the lock's
-      // owner.
+      // Another server has removed this ticket as dead. Its number may now be lower than that of
+      // the lock's owner, so it is not valid.
       throw lost();
     }
   }
@@ -116,8 +119,8 @@ public final class FileSystemLock {
   private void await() throws IOException, InterruptedException {
     Map<Path, Observed> observed = new HashMap<>();
     long pauseMs = FIRST_PAUSE_MS;
-    // Twice, because a listing is not atomic: it can miss both names of a ticket that gets its
-    // number meanwhile.
+    // Check twice, because a listing is not atomic. It can miss both names of a ticket that is just
+    // getting its number.
     while (hasOthersBefore(observed) || hasOthersBefore(observed)) {
       Thread.sleep(pauseMs);
       pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
@@ -125,14 +128,15 @@ public final class FileSystemLock {
   }
 
   /**
-   * The last signs of life of another's ticket, and since when this server has seen them, by {@link
-   * System#nanoTime}.
+   * The last signs of life of another server's ticket, and the {@link System#nanoTime} at which
+   * this server first saw them.
    */
   private record Observed(long modifiedAt, List<Path> heartbeats, long since) {}
 
   private boolean hasOthersBefore(Map<Path, Observed> observed) throws IOException {
     Set<String> waitsFor = new HashSet<>();
-    // A slow listing must not count as silence of the others.
+    // Take the time before the listing, so that a slow listing does not make other servers look
+    // dead.
     long listedAfter = System.nanoTime();
     FileStatus[] files = Folders.list(fs, folder);
     for (FileStatus other : files) {
@@ -170,27 +174,30 @@ public final class FileSystemLock {
         .toList();
   }
 
-  /** The operation that has this ticket; empty if it is not known. */
+  /** Returns the operation that has this ticket; empty if it is not known. */
   private static String operation(String ticket) {
     int kind = Math.max(ticket.indexOf(EXCLUSIVE), ticket.indexOf(SHARED));
     int end = ticket.indexOf(OPERATION_END, kind);
     return end < 0 ? "" : ticket.substring(kind + SHARED.length(), end);
   }
 
-  /** Whether a file is a ticket that this server has to wait for. */
+  /** Returns whether a file is a ticket that this server has to wait for. */
   private boolean isBefore(String other) {
     String own = ticket.getName();
     boolean conflicts = other.startsWith(TICKET) && (isExclusive || other.contains(EXCLUSIVE));
     return conflicts && (other.startsWith(CHOOSING) || other.compareTo(own) < 0);
   }
 
-  /** The number of a ticket; 0 for other files. */
+  /** Returns the number of a ticket; 0 for other files. */
   private static long number(String name) {
     boolean hasNumber = name.startsWith(TICKET) && !name.startsWith(CHOOSING);
     return hasNumber ? Long.parseLong(name.substring(TICKET.length(), TICKET.length() + 19)) : 0;
   }
 
-  /** Each lock has a thread, so that a file system that hangs costs no lock on another one. */
+  /**
+   * Starts to renew the lock. Each lock has its own thread, so that a hanging file system does not
+   * endanger the locks on other file systems.
+   */
   private void startHeartbeats() {
     Thread thread =
         new Thread(
@@ -222,8 +229,8 @@ public final class FileSystemLock {
       if (last != null) {
         fs.delete(last, false);
       }
-      // The plug-in of 48bcabc knows no heartbeats. It looks at this time, which only some file
-      // systems keep.
+      // The plug-in of 48bcabc ignores heartbeats, and reads the ticket's modification time
+      // instead.
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
     } catch (IOException | RuntimeException error) {
       LOG.warn("cannot renew {}", ticket, error);
@@ -231,10 +238,10 @@ public final class FileSystemLock {
   }
 
   /**
-   * Fails if another server has taken this one for dead, for example because it was suspended. To
-   * be called before each step that deletes or publishes files.
+   * Fails if another server has removed this lock as dead, for example because this server was
+   * suspended. Call this before each step that deletes or publishes files.
    */
-  public void check() throws IOException {
+  public void checkStillHeld() throws IOException {
     if (!fs.exists(ticket)) {
       throw lost();
     }

@@ -10,13 +10,13 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 
-/** Works in folders that other writers create and remove at the same time. */
+/** File operations for folders that other writers create and remove at the same time. */
 public final class Folders {
   private static final int MAX_ATTEMPTS = 10;
 
   private Folders() {}
 
-  /** The entries of a folder. A folder that does not exist has none. */
+  /** Returns the entries of a folder. A folder that does not exist has none. */
   static FileStatus[] list(FileSystem fs, Path folder) throws IOException {
     try {
       return fs.listStatus(folder);
@@ -46,26 +46,26 @@ public final class Folders {
   public static void removeIfEmpty(FileSystem fs, Path folder) throws IOException {
     try {
       if ("file".equals(fs.getUri().getScheme())) {
-        // Hadoop first looks whether a local folder is empty, and then deletes whatever is in it.
+        // Hadoop's local delete is not atomic: it would also delete a file that appears after its
+        // check for emptiness.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
       } else if (list(fs, folder).length == 0) {
-        // File systems differ in the error for a folder that is not empty, so that error has to be
-        // rare.
+        // Check first, because file systems throw different errors for a folder that is not empty.
         fs.delete(folder, false);
       }
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
-      // The last writer removes it.
+      // Another writer still uses the folder, and will remove it.
     }
   }
 
-  /** Whether the path is the folder itself, or lies somewhere below it. */
+  /** Returns whether the path is the folder itself, or lies somewhere below it. */
   public static boolean contains(Path folder, Path path) {
     return path != null && (path.equals(folder) || contains(folder, path.getParent()));
   }
 
   /**
-   * Whether Spark ignores a file or folder of this name when it reads a table. Partitions may begin
-   * with {@code _}.
+   * Returns whether Spark ignores a file or folder of this name when it reads a table. Partitions
+   * may begin with {@code _}.
    */
   static boolean isHidden(String name) {
     return name.startsWith(".") || (name.startsWith("_") && !name.contains("="));

@@ -41,7 +41,7 @@ public final class ForgetOldTables extends Rule<LogicalPlan> {
     } else if (node instanceof InsertIntoStatement insert) {
       look(insert.table());
     } else if (node instanceof PlanWithUnresolvedIdentifier) {
-      // The table of an IDENTIFIER clause is not known yet.
+      // The table behind an IDENTIFIER clause is not known yet, so the session forgets all tables.
       session.sessionState().catalog().invalidateAllCachedTables();
     }
     return node;

@@ -33,7 +33,7 @@ public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    String operation = Driver.request();
+    String operation = Driver.requestId();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
       // Spark holds this lock from loading a function until it has looked it up.

@@ -50,19 +50,19 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class FreshCachedRows extends Rule<LogicalPlan> {
   /**
-   * The fingerprints of each entry's sources. Keys are compared by identity, and keep no entry in
-   * memory.
+   * The fingerprints of the sources of each cache entry. The keys are weak, and are compared by
+   * identity.
    */
   private static final Map<CachedRDDBuilder, List<String>> COMPUTED_FROM =
       new MapMaker().weakKeys().makeMap();
 
   /**
-   * The fingerprints at the moment when the program of a batch cached a plan, by the canonical
-   * plan.
+   * The fingerprints of a plan's sources at the moment when a batch cached the plan. The key is the
+   * canonical plan.
    */
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = RecentEntries.upTo(100);
 
-  /** Held while entries are replaced. */
+  /** The lock that a thread holds while it replaces cache entries. */
   private static final Object REBUILD = new Object();
 
   private final SparkSession session;
@@ -79,8 +79,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * Whether this thread plans an entry anew. The user needs no rights for that: their own plan was
-   * checked.
+   * Returns whether this thread is rebuilding a cache entry. That needs no rights, because the
+   * user's own plan was already checked.
    */
   public static boolean isRebuilding() {
     return Thread.holdsLock(REBUILD);
@@ -89,16 +89,16 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // A program can fill a new entry with a plan that has passed this rule before. A client of
-    // Spark Connect cannot.
-    if (Driver.request().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
+    // A batch can fill a new cache entry with an older plan, which does not pass this rule again.
+    // So its fingerprints are taken now.
+    if (Driver.requestId().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
     }
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
       return plan;
     }
     synchronized (REBUILD) {
-      // Again, because another statement may have replaced them meanwhile.
+      // Look again, because another statement may have replaced the entries meanwhile.
       List<Entry> entries = outdated(plan, cache);
       // An entry can be computed from another one. So all are removed first, and the smaller plans
       // come back first.
@@ -121,8 +121,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * The entries that the plan can use, and that are not known to be right. A new entry is not: it
-   * may have an old list.
+   * Returns the cache entries that the plan can use and that may be out of date. New entries count
+   * too, because their plans may hold old file lists.
    */
   private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
     List<LogicalPlan> parts =
@@ -143,8 +143,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * One fingerprint for each source of the plan that has files. None if the folder of a source is
-   * gone: then the cached rows are all that is left of it.
+   * Returns one fingerprint for each file source of the plan. Returns none if a source's folder is
+   * gone, because then only the cache still has the rows.
    */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();
@@ -175,7 +175,9 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     return sum;
   }
 
-  /** Hive's reader keeps no list of files. */
+  /**
+   * Lists and hashes the files of a Hive table. Hive's reader has no file list that could be used.
+   */
   private long hash(CatalogTable table) {
     Configuration conf = session.sessionState().newHadoopConf();
     try {

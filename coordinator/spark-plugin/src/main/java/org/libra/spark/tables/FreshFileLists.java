@@ -34,14 +34,14 @@ import scala.Option;
  */
 public final class FreshFileLists extends Rule<LogicalPlan> {
   /**
-   * The version or the request that a list was made for. Keys are compared by identity, and keep no
-   * list in memory.
+   * The table version or the request for which each file list was made. The keys are weak, and are
+   * compared by identity.
    */
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
-   * The table's version when a list was first made. The plan's columns are that old, also after a
-   * refresh.
+   * The table's version when each file list was first made. The columns of the plan date from that
+   * version, even after the list was refreshed.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
@@ -53,27 +53,29 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     this.afterAnalysis = afterAnalysis;
   }
 
+  /** Returns the rule that records new file lists. */
   public static FreshFileLists afterAnalysis(SparkSession session) {
     return new FreshFileLists(session, true);
   }
 
+  /** Returns the rule that refreshes old file lists. */
   public static FreshFileLists beforeExecution(SparkSession session) {
     return new FreshFileLists(session, false);
   }
 
-  /** The list of files that a node of a plan reads; null if it has none. */
+  /** Returns the list of files that a node of a plan reads; null if it has none. */
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
       return files.location();
     }
-    // Formats that spark.sql.sources.useV1SourceList does not name.
+    // Spark uses this kind of node for formats that are not in spark.sql.sources.useV1SourceList.
     return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files
         ? files.fileIndex()
         : null;
   }
 
-  /** Whether a table's columns are known to be those that it has now. */
+  /** Returns whether the plan certainly has the table's current columns. */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
     Version version = TableVersions.of(table, session);
     return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
@@ -91,7 +93,8 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
       return node;
     }
     Version version = TableVersions.of(node, session);
-    // A later version may come from a write that ended while the files were listed.
+    // Trust only a version that is older than the operation. A newer one may come from a write that
+    // ended during the listing.
     if (version != null && version.isOlderThan(Driver.operationStart())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
@@ -109,14 +112,15 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     }
     Path folder = TableVersions.folder(node);
     if (folder != null && isRefreshTable()) {
-      // Spark refreshes only this session. A new version refreshes all, on every server.
+      // Spark would refresh only this session. A new version makes all sessions on all servers list
+      // the files again.
       TableVersions.change(Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
     }
     Version version = TableVersions.of(node, session);
     String wanted = version == null ? request() : version.name();
     // Other statements of the session may use the same list.
     synchronized (list) {
-      // Without an id nothing tells a new request from the last one.
+      // An empty id cannot distinguish two requests, so the list is then always refreshed.
       if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
         return node;
       }
@@ -131,11 +135,11 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Names the present request; empty if there is none. The name changes with each write, because a
-   * script may read it.
+   * Returns a name for the current request; empty if there is none. The name changes after each
+   * write, because a script may read what it has just written.
    */
   private static String request() {
-    String id = Driver.request();
+    String id = Driver.requestId();
     return id.isEmpty() ? "" : id + " " + TableVersions.changes();
   }
 
@@ -159,22 +163,22 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     try {
       return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
     } catch (IOException error) {
-      // The list may have credentials of its own. If it fails too, it reports the error.
+      // The file list may have other credentials. If the listing fails too, it reports the error.
       return false;
     }
   }
 
   /**
-   * Whether REFRESH TABLE or {@code catalog.refreshTable} handles this plan. The second has no
-   * command of its own.
+   * Returns whether REFRESH TABLE or {@code catalog.refreshTable} is processing this plan. The call
+   * stack is inspected, because the latter has no command node.
    */
   private static boolean isRefreshTable() {
     return CallStack.isInRefreshTable();
   }
 
   /**
-   * A folder that a stream has written has a log of its files. Its list does nothing on {@code
-   * refresh}.
+   * Replaces the file list of a folder that a stream has written. Such a list comes from the
+   * stream's log, and ignores {@code refresh}.
    */
   private static LogicalPlan withNewLog(
       LogicalRelation table, HadoopFsRelation files, String operation) {

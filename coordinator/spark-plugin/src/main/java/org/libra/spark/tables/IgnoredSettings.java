@@ -21,11 +21,12 @@ import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Ignores it, with a note, if a session sets a commit protocol to Spark's default.
+ * Ignores a session's attempt to set a commit protocol to Spark's default, and tells the session
+ * so.
  *
- * <p>Many programs do that, and lose nothing by it: the plug-in's protocols extend Spark's. Any
- * other protocol is still refused, because the session would not get what it asks for. This rule
- * handles SQL, and {@link Call} the calls of Spark Connect.
+ * <p>Many programs make that setting, and they lose nothing, because the plug-in's protocols extend
+ * Spark's. Any other protocol is refused, because the session would not get what it asks for. This
+ * rule handles SQL, and {@link Call} handles the calls of Spark Connect.
  */
 public final class IgnoredSettings extends Rule<LogicalPlan> {
   private static final Logger LOG = LoggerFactory.getLogger(IgnoredSettings.class);
@@ -42,8 +43,8 @@ public final class IgnoredSettings extends Rule<LogicalPlan> {
   }
 
   /**
-   * Gives a session the server's protocol back. The program of a batch can change it with {@code
-   * conf.set}.
+   * Restores the plug-in's commit protocol in a session. The program of a batch can reset it with
+   * {@code conf.set}.
    */
   static void undo(SparkSession session) {
     SQLConf conf = session.sessionState().conf();
@@ -68,7 +69,7 @@ public final class IgnoredSettings extends Rule<LogicalPlan> {
         CollectionConverters.asScala(List.of(RowFactory.create(setting._1(), NOTE))).toList());
   }
 
-  /** A call of Spark Connect. Its response has a warning for each setting that was ignored. */
+  /** Wraps a call of Spark Connect, and adds a warning to its response for each ignored setting. */
   public static final class Call<Q, A> extends SimpleForwardingServerCall<Q, A> {
     private final List<String> warnings = new ArrayList<>();
 

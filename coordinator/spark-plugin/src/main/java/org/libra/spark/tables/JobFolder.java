@@ -16,18 +16,21 @@ import org.apache.hadoop.fs.Path;
  * Other jobs have folders beside it, and may remove {@code _temporary} when it is empty.
  */
 public final class JobFolder {
-  /** The folder in a table that has the folders of all jobs. */
-  public static final String ALL = "_temporary";
+  /** The name of the folder in a table that contains the folders of all jobs. */
+  public static final String PARENT_NAME = "_temporary";
 
   /** Hadoop creates this file at the end of a commit. */
   static final String SUCCESS = "_SUCCESS";
 
-  /** A job that replaces partitions writes into a folder whose name is this and the job's id. */
+  /**
+   * A job that replaces partitions writes into a folder whose name is this prefix, followed by the
+   * job's id.
+   */
   private static final String STAGING = ".spark-staging-";
 
   /**
-   * The names of what unfinished writes keep beside the files of a table. A name with {@code =} is
-   * a partition.
+   * Matches the folders that unfinished writes keep inside a table. A name with {@code =} is a
+   * partition, and never matches.
    */
   private static final Pattern UNFINISHED =
       Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
@@ -43,8 +46,8 @@ public final class JobFolder {
   private final Path path;
 
   /**
-   * Shows that nobody has deleted the folder. It lies where the committer does not look for
-   * results.
+   * A marker file that proves that nobody has deleted the job's folder. The committer does not
+   * mistake it for a result.
    */
   private final Path mark;
 
@@ -54,7 +57,10 @@ public final class JobFolder {
     this.mark = new Path(path, "_temporary/job");
   }
 
-  /** The N of a job's folder. The id is a random UUID. */
+  /**
+   * Returns the number N for a job's folder {@code _temporary/N}. It is derived from the job's id,
+   * which is a random UUID.
+   */
   public static int number(String jobId) {
     return jobId.hashCode() & Integer.MAX_VALUE;
   }
@@ -64,12 +70,12 @@ public final class JobFolder {
   }
 
   /**
-   * Fails if somebody has deleted files of this job.
+   * Fails if somebody has deleted the files of this job.
    *
-   * <p>Tasks that wrote afterwards have made the folder anew. Without this check their rows would
-   * be all that is committed.
+   * <p>Tasks that ran after the deletion have created the folder again. Without this check, the job
+   * would commit only their rows.
    */
-  public void check() throws IOException {
+  public void checkNotDeleted() throws IOException {
     if (!fs.exists(mark)) {
       throw new IOException(
           "nothing was written: another statement has dropped, truncated or replaced "
@@ -79,8 +85,8 @@ public final class JobFolder {
   }
 
   /**
-   * Creates the partitions' folders that this job has files for. If two jobs created the same one
-   * by moving theirs, the second would end up inside the first.
+   * Creates the partition folders into which this job will move files. Otherwise two jobs could
+   * each move a whole folder to the same name, and the second would end up inside the first.
    */
   public void createPartitions() throws IOException {
     Path table = path.getParent().getParent();
@@ -92,7 +98,10 @@ public final class JobFolder {
     }
   }
 
-  /** Says whether the table may have partitions: files at the top mean that it has none. */
+  /**
+   * Creates the subfolders of {@code from} in {@code to}. Returns false if {@code from} contains a
+   * file, which means that there are no further partitions.
+   */
   private boolean copyFolders(Path from, Path to) throws IOException {
     for (FileStatus entry : fs.listStatus(from)) {
       if (!entry.isDirectory()) {
@@ -120,9 +129,9 @@ public final class JobFolder {
   }
 
   /**
-   * Deletes the files of a table or partition, but not what jobs are writing.
+   * Deletes the files of a table or partition, except those of unfinished jobs.
    *
-   * @param table the folder of the table. A partition may have a location around it
+   * @param table the table's folder. It is kept even if it lies inside {@code folder}
    */
   public static void clear(FileSystem fs, Path folder, Path table) throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {
@@ -134,7 +143,7 @@ public final class JobFolder {
     }
   }
 
-  /** Whether a job has committed files or partitions into the folder. */
+  /** Returns whether a job has committed files or partitions into the folder. */
   public static boolean hasCommittedFiles(FileSystem fs, Path folder) throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {
       String name = entry.getPath().getName();
@@ -146,12 +155,12 @@ public final class JobFolder {
   }
 
   /**
-   * Whether the folder exists only because of jobs that have not ended, such as those of a killed
-   * server.
+   * Returns whether the folder exists only because of jobs that have not ended, such as those of a
+   * killed server.
    */
   static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path folder) throws IOException {
     Set<String> jobs = new HashSet<>();
-    for (FileStatus job : Folders.list(fs, new Path(folder, ALL))) {
+    for (FileStatus job : Folders.list(fs, new Path(folder, PARENT_NAME))) {
       jobs.add(job.getPath().getName());
     }
     for (FileStatus entry : Folders.list(fs, folder)) {
@@ -164,7 +173,10 @@ public final class JobFolder {
     return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
 
-  /** A job that was killed during its commit has already moved some of its files. */
+  /**
+   * Returns whether all files in the folder come from these jobs. A job that was killed during its
+   * commit has already moved some files there.
+   */
   private static boolean hasOnlyFilesOf(Set<String> jobs, FileSystem fs, Path folder)
       throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {

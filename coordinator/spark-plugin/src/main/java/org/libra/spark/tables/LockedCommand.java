@@ -40,26 +40,26 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * A statement that waits for its locks, runs, tells all servers what it has changed, and releases
- * the locks however it ends.
+ * Runs a statement under its table locks, and then tells all servers what has changed. The locks
+ * are released however the statement ends.
  *
- * <p>No deadlock is possible: locks are taken in the order of their names, and a statement that has
- * its locks takes no others but those of its commits. Whoever waits can be cancelled.
+ * <p>No deadlock is possible: locks are taken in the order of their names, and afterwards a
+ * statement takes only the locks of its commits. A waiting statement can be cancelled.
  */
 public final class LockedCommand implements ExternalCommandRunner {
   private static final Logger LOG = LoggerFactory.getLogger(LockedCommand.class);
 
-  /** File systems allow 255 bytes. */
+  /** The maximum length of a lock's folder name. File systems allow 255 bytes. */
   private static final int MAX_NAME_LENGTH = 200;
 
   private static final TableLocks TABLES = new TableLocks();
 
-  /** The threads that wait, with their operations. */
+  /** The threads that wait for a lock, each with the id of its operation. */
   private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
 
   /**
-   * A local property with a key of {@link #RUNNING}. Spark commits in another thread, and passes
-   * such properties on.
+   * The local property that holds the statement's key in {@link #RUNNING}. Spark commits in another
+   * thread, which inherits the property.
    */
   private static final String PROPERTY = "libra.lockedCommand";
 
@@ -79,15 +79,15 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** Tables that the statement may create, each with its folder if the statement names one. */
   private final Map<TableIdentifier, Option<URI>> created = new HashMap<>();
 
-  /** The folders of those that do not exist yet. */
+  /** The folders of the tables that the statement creates and that do not exist yet. */
   private final Set<Path> newFolders = new HashSet<>();
 
-  /** What the statement's plan assumes about the tables that it writes. */
+  /** The folder, format and columns that the plan expects for each table that it writes. */
   private final Map<TableIdentifier, List<Object>> assumed = new HashMap<>();
 
   private final List<FileSystemLock> held = new ArrayList<>();
 
-  /** What is done when the statement has ended, the last step first. */
+  /** The actions that run when the statement has ended, in reverse order. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
 
   LockedCommand(SparkSession session, LogicalPlan plan) {
@@ -143,19 +143,23 @@ public final class LockedCommand implements ExternalCommandRunner {
     return needed.isEmpty() && changedTables.isEmpty() && changedFolders.isEmpty();
   }
 
-  /** The statement that this thread works for, if it has its locks; else null. */
+  /**
+   * Returns the statement that this thread works for, if that statement holds its locks; otherwise
+   * null.
+   */
   public static LockedCommand current() {
-    String key = Driver.property(PROPERTY);
+    String key = Driver.localProperty(PROPERTY);
     return key == null ? null : RUNNING.get(key);
   }
 
   /** Fails if another server has taken a lock from this statement. */
   public void checkLocks() throws IOException {
     for (FileSystemLock lock : held) {
-      lock.check();
+      lock.checkStillHeld();
     }
   }
 
+  /** Returns whether the statement creates a new table in this folder. */
   public boolean createsTableIn(Path folder) {
     return newFolders.contains(folder);
   }
@@ -168,7 +172,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     atEnd.push(action);
   }
 
-  /** Ends an operation that still waits. */
+  /** Cancels an operation if it is waiting for a lock. */
   public static void cancel(String operation) {
     for (Thread thread : WAITING.keySet()) {
       WAITING.computeIfPresent(
@@ -176,7 +180,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
   }
 
-  /** Interrupts a thread; null, so that it is no longer in the map. */
+  /** Interrupts a thread. Returns null, which removes the thread from {@link #WAITING}. */
   private static String interrupt(Thread thread) {
     thread.interrupt();
     return null;
@@ -225,8 +229,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * A server that dies while it creates a table leaves files. Spark would then refuse to create the
-   * table for ever.
+   * Removes the files that a server left when it died while creating a table. Otherwise Spark would
+   * refuse to create that table for ever.
    */
   private void removeFilesOfDeadWriters(Configuration conf) throws IOException {
     for (Map.Entry<TableIdentifier, Option<URI>> table : created.entrySet()) {
@@ -236,8 +240,8 @@ public final class LockedCommand implements ExternalCommandRunner {
       Path folder =
           new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
       FileSystem fs = folder.getFileSystem(conf);
-      // After a complete commit, a folder that the statement names may belong to a table of another
-      // name.
+      // An explicit location with a completed commit may belong to another table, so it is left
+      // alone.
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
@@ -250,8 +254,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * The folders of the changed tables. For a table that does not exist, it is the folder of a
-   * managed table.
+   * Returns the folders of the changed tables. For a table that does not exist, it is the folder of
+   * a managed table.
    */
   private Map<TableIdentifier, Path> folders() {
     Map<TableIdentifier, Path> folders = new HashMap<>();
@@ -267,8 +271,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Gives a managed table its first version, and removes that of a table that is gone. Other tables
-   * get none, because the version would lie among other people's files.
+   * Gives a managed table its first version, or removes the version of a dropped table. External
+   * tables get no version, because its files would lie in somebody else's folder.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
@@ -280,13 +284,12 @@ public final class LockedCommand implements ExternalCommandRunner {
         TableNotes.createIfMissing(folder, conf);
       }
     } catch (Exception error) {
-      // The statement has ended. Without a version, the table's files are listed for each
-      // statement.
+      // This error is harmless: without a version, the table's files are listed for each statement.
       LOG.warn("cannot create or remove the version of {}", folder, error);
     }
   }
 
-  /** The catalog's record of a table; null if there is none. */
+  /** Returns the catalog's record of a table; null if there is none. */
   static CatalogTable table(TableIdentifier name, SparkSession session) {
     SessionCatalog catalog = session.sessionState().catalog();
     try {
@@ -300,13 +303,16 @@ public final class LockedCommand implements ExternalCommandRunner {
     return session.sessionState().catalog();
   }
 
-  /** Takes a lock, here and among all servers, unless the operation is cancelled first. */
+  /**
+   * Takes a lock, first on this server and then among all servers. The wait ends if the operation
+   * is cancelled.
+   */
   private void take(String name, boolean isExclusive) {
-    TableLocks.Side side = TABLES.side(name, isExclusive);
+    TableLocks.Handle handle = TABLES.handle(name, isExclusive);
     await(
         () -> {
-          side.takeUnlessInterrupted();
-          atEnd(side::release);
+          handle.takeUnlessInterrupted();
+          atEnd(handle::release);
           if (TableSettings.sharesCatalog()) {
             Path folder = lockFolder(name);
             FileSystem fs = folder.getFileSystem(session.sessionState().newHadoopConf());
@@ -317,7 +323,10 @@ public final class LockedCommand implements ExternalCommandRunner {
         });
   }
 
-  /** The folder of a lock. It is in the folder of the default schema, which all servers know. */
+  /**
+   * Returns the folder of a lock. It is in the folder of the default schema, which all servers
+   * know.
+   */
   private Path lockFolder(String lock) {
     Path schema = new Path(catalog().getDatabaseMetadata("default").locationUri());
     String name = URLEncoder.encode(lock, StandardCharsets.UTF_8);
@@ -331,10 +340,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     void run() throws IOException, InterruptedException;
   }
 
-  /** Waits for something, unless the operation is cancelled first. */
+  /** Runs a wait that {@link #cancel} can interrupt. */
   private static void await(Wait wait) {
     Thread thread = Thread.currentThread();
-    String operation = Driver.operation();
+    String operation = Driver.operationId();
     WAITING.put(thread, operation);
     Exception failure = null;
     try {
@@ -344,9 +353,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
     boolean isCancelled = WAITING.remove(thread) == null;
     if (isCancelled) {
-      // It may have got the lock just before it was interrupted.
+      // Clear the interrupt flag. It is still set if the thread got the lock just before the
+      // interrupt.
       Thread.interrupted();
-      // As if one of its jobs had been cancelled: it has written nothing.
+      // Fail like a cancelled job, so that Libra knows that nothing was written.
       throw Errors.unchecked(SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, operation));
     }
     if (failure != null) {

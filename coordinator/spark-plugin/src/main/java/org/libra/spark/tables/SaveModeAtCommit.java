@@ -13,16 +13,16 @@ import org.libra.spark.common.PlanRewrite;
 import scala.collection.immutable.Map;
 
 /**
- * Tells {@code JobFolderCommitProtocol} the mode of each write.
+ * Tells {@code JobFolderCommitProtocol} the save mode of each write.
  *
- * <p>Spark applies the mode before the job begins, by whether the folder exists then. So two writes
- * into a new folder would both add their files, whatever their mode. The commit applies the mode
- * again, under its lock.
+ * <p>Spark applies the mode before the job begins, depending on whether the folder exists at that
+ * time. So two concurrent writes into a new folder would both add their files, whatever their mode.
+ * The commit applies the mode again, under its lock.
  */
 public final class SaveModeAtCommit extends Rule<LogicalPlan> {
   /**
-   * An option of the write. Spark copies all options into the settings of the job, sometimes in
-   * lower case.
+   * The write option that carries the mode. It is in lower case, because Spark sometimes changes
+   * the case when it copies options into the job's settings.
    */
   private static final String OPTION = "libra.save-mode";
 
@@ -33,8 +33,8 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * What a job does if its folder has files at the commit. {@code Append} also for a job that
-   * replaces only partitions.
+   * Returns the mode that the commit applies if the folder already has files. A job that replaces
+   * only partitions has the mode {@code Append}.
    */
   public static SaveMode of(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
@@ -75,8 +75,8 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Whether Spark would refuse or skip the write, only because of the empty folder that a killed
-   * server has left.
+   * Returns whether Spark would refuse or skip the write, only because of the empty folder that a
+   * killed server has left.
    */
   private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {

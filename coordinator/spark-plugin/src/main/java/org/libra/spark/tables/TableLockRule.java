@@ -52,8 +52,8 @@ public final class TableLockRule extends Rule<LogicalPlan> {
   }
 
   /**
-   * The commands that a plan runs. A statement with several INSERTs has several, and a query has
-   * none.
+   * Returns the commands that a plan runs. A statement with several INSERTs has several, and a
+   * query has none.
    */
   static List<LogicalPlan> commands(LogicalPlan plan) {
     LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
@@ -64,7 +64,10 @@ public final class TableLockRule extends Rule<LogicalPlan> {
     return parts.stream().allMatch(Command.class::isInstance) ? parts : List.of();
   }
 
-  /** EXPLAIN plans a statement without running it, and has to show it as it is. */
+  /**
+   * Returns whether EXPLAIN is planning this statement. EXPLAIN must show the original plan,
+   * without the plug-in's changes.
+   */
   static boolean isExplained() {
     return CallStack.isInExplain();
   }
@@ -110,7 +113,10 @@ public final class TableLockRule extends Rule<LogicalPlan> {
     }
   }
 
-  /** Partitions can be replaced at the same time if neither is in the other. */
+  /**
+   * Adds the locks of an INSERT. It locks exclusively only the partition that it replaces, so other
+   * partitions can be replaced at the same time.
+   */
   private void addInsert(
       V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
     if (!replaces && table.partitionColumnNames().isEmpty()) {
@@ -188,7 +194,7 @@ public final class TableLockRule extends Rule<LogicalPlan> {
     locked.changes(table);
   }
 
-  /** The fields of a command that have this type. */
+  /** Returns the fields of a command that have this type. */
   private static <T> List<T> fields(LogicalPlan command, Class<T> type) {
     List<Object> all = CollectionConverters.asJava(((Product) command).productIterator().toList());
     return all.stream().filter(type::isInstance).map(type::cast).toList();

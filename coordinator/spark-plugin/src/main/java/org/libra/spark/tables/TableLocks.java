@@ -9,7 +9,7 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 import org.libra.spark.common.Driver;
 import org.libra.spark.usage.Operations;
 
-/** Locks of this server, by name. One that nobody uses takes no memory. */
+/** The read-write locks of this server, by name. An unused lock takes no memory. */
 public final class TableLocks {
   /** A lock, and the operations that have it. */
   private static final class Table {
@@ -19,19 +19,24 @@ public final class TableLocks {
 
   private final ConcurrentMap<String, Table> tables = new MapMaker().weakValues().makeMap();
 
-  /** The exclusive or the shared side of the lock with that name; not taken yet. */
-  public Side side(String name, boolean exclusive) {
-    return new Side(name, tables.computeIfAbsent(name, it -> new Table()), exclusive);
+  /**
+   * Returns a handle for taking the named lock, exclusively or shared. The lock is not taken yet.
+   */
+  public Handle handle(String name, boolean exclusive) {
+    return new Handle(name, tables.computeIfAbsent(name, it -> new Table()), exclusive);
   }
 
-  /** One side of a lock. It keeps the whole lock in memory, which the side alone would not. */
-  public static final class Side {
+  /**
+   * A handle for one use of a lock. It holds a strong reference, so that the lock is not
+   * garbage-collected while in use.
+   */
+  public static final class Handle {
     private final String name;
     private final Table table;
     private final boolean exclusive;
-    private final String operation = Driver.operation();
+    private final String operation = Driver.operationId();
 
-    private Side(String name, Table table, boolean exclusive) {
+    private Handle(String name, Table table, boolean exclusive) {
       this.name = name;
       this.table = table;
       this.exclusive = exclusive;
@@ -43,7 +48,7 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     public void take() {
-      try (Operations.Wait wait = Operations.waitFor(name, () -> table.holders)) {
+      try (Operations.Wait wait = Operations.beginLockWait(name, () -> table.holders)) {
         lock().lock();
       }
       table.holders.add(operation);
@@ -51,7 +56,7 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     void takeUnlessInterrupted() throws InterruptedException {
-      try (Operations.Wait wait = Operations.waitFor(name, () -> table.holders)) {
+      try (Operations.Wait wait = Operations.beginLockWait(name, () -> table.holders)) {
         lock().lockInterruptibly();
       }
       table.holders.add(operation);

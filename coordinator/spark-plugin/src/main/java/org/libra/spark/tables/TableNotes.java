@@ -13,26 +13,29 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 
 /**
- * The version of a table's files, for all Spark servers that share the table.
+ * Stores the version of a table's files, for all Spark servers that share the table.
  *
- * <p>It is the names of some empty files in {@code _libra/TABLE}, beside the table's own folder.
- * Each write changes them. So a server sees with one look whether its list of the table's files is
- * still right, and whoever dies, no other process has to tell it.
+ * <p>The version consists of the names of some empty files in {@code _libra/TABLE}, beside the
+ * table's own folder. Each write changes these names. So a server needs only one listing to see
+ * whether its list of the table's files is still right, and it depends on no other process.
  *
- * <p>Only a {@link LockedCommand} creates the folder. Without the folder nobody keeps a list, and
- * writers have nothing to note. The names of the files begin with {@code _}, so that Spark ignores
- * them when a glob matches the folder. The plug-in of 48bcabc writes them without.
+ * <p>Only a {@link LockedCommand} creates the folder. Without the folder, servers do not cache the
+ * file list, and writers record nothing. The file names begin with {@code _}, so that Spark ignores
+ * them when a glob matches the folder. The plug-in of 48bcabc leaves out that underscore.
  */
 final class TableNotes {
   private static final String ALL = "_libra";
   private static final String VERSION = "version-";
 
-  /** A writer is moving files at this moment. Lists that are made now may lack some. */
+  /**
+   * A file with this prefix means that a writer is moving files right now. A listing of the table
+   * may be incomplete.
+   */
   private static final String CHANGING = "changing-";
 
   /**
-   * A writer that was killed while it moved files leaves its note. After this time the note counts
-   * as a version.
+   * A writer that is killed while it moves files leaves its marker file behind. After this time,
+   * the marker counts as part of the version.
    */
   private static final long ABANDONED_AFTER_MS = TimeUnit.HOURS.toMillis(1);
 
@@ -45,7 +48,8 @@ final class TableNotes {
   }
 
   /**
-   * Notes that exist about this folder and those around it: a folder can be a partition of a table.
+   * Returns the existing notes about this folder and its parents. The parents matter because the
+   * folder can be a partition of a table.
    */
   static List<TableNotes> around(Path folder, Configuration conf) throws IOException {
     List<TableNotes> all = new ArrayList<>();
@@ -59,8 +63,8 @@ final class TableNotes {
   }
 
   /**
-   * The version of the table in this folder. Empty if it has none, or while files are being moved.
-   * Writes nothing.
+   * Returns the version of the table in this folder. Empty if it has none, or while files are being
+   * moved. Writes nothing.
    */
   static String version(Path table, Configuration conf) throws IOException {
     if (table.getParent() == null) {
@@ -97,15 +101,17 @@ final class TableNotes {
   }
 
   /**
-   * Notes that files are about to change. Returns the note, which is to be deleted when they have.
+   * Creates a marker file which says that files are about to change. The caller must delete the
+   * returned file after the change.
    */
   Path noteChange() throws IOException {
     return create(CHANGING);
   }
 
-  /** Notes that files have changed. */
+  /** Gives the table a new version, because its files have changed. */
   void newVersion() throws IOException {
-    // Only older ones are deleted: those that come now belong to other writers.
+    // List first, and delete only these versions. Versions that appear later belong to other
+    // writers.
     FileStatus[] older = files();
     create(VERSION);
     deleteVersions(older);

@@ -11,8 +11,8 @@ import scala.Tuple2;
  */
 public final class TableSettings {
   /**
-   * How many tables each session keeps lists of files for. With 0 a statement sees what others have
-   * written.
+   * The setting for the number of tables whose file lists a session caches. With 0, each statement
+   * sees what others have written.
    */
   private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
 
@@ -22,7 +22,7 @@ public final class TableSettings {
    */
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
-  /** Who moves the files of an INSERT into their table. */
+  /** The setting for the class that moves the files of an INSERT into their table. */
   static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
 
   static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
@@ -35,8 +35,8 @@ public final class TableSettings {
   private TableSettings() {}
 
   /**
-   * Lets Spark refuse a session that sets the commit protocol. The other setting is static in Spark
-   * itself.
+   * Makes the commit protocols and {@code spark.libra.allWritersUsePlugin} static settings, which
+   * no session can change.
    */
   public static void registerKeys() {
     SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL);
@@ -44,22 +44,22 @@ public final class TableSettings {
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
-  /** Whether the plug-in's protocol commits the writes of this server. */
+  /** Returns whether the plug-in's protocol commits the writes of this server. */
   static boolean commitsWrites() {
     return commitsWrites;
   }
 
-  /** Whether lists of files are kept until somebody writes the table. */
+  /** Returns whether lists of files are kept until somebody writes the table. */
   static boolean keepsFileLists() {
     return keepsFileLists;
   }
 
-  /** Whether other Spark servers can have the same tables. */
+  /** Returns whether other Spark servers can have the same tables. */
   static boolean sharesCatalog() {
     return sharesCatalog;
   }
 
-  /** The class name of the plug-in's commit protocol for writes. */
+  /** Returns the class name of the plug-in's commit protocol for writes. */
   static String commitProtocol() {
     return commitProtocol;
   }
@@ -91,8 +91,8 @@ public final class TableSettings {
   }
 
   /**
-   * By default each session keeps the tables of an Iceberg catalog for 30 s, and misses what others
-   * write meanwhile.
+   * Turns off the cache of Iceberg catalogs. By default a session caches their tables for 30 s, and
+   * misses what others write meanwhile.
    */
   private static void refreshIcebergTables(SparkConf conf) {
     for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {

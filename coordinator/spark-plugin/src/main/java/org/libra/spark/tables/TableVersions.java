@@ -37,7 +37,10 @@ public final class TableVersions {
    *     change no version
    */
   record Version(String name, long since, boolean coversAllFiles) {
-    /** Whether a list that was made after that time has all files of this version. */
+    /**
+     * Returns whether this server saw the version before that time. Then a file list that was made
+     * later has all files of the version.
+     */
     boolean isOlderThan(long time) {
       return since - time < 0;
     }
@@ -51,14 +54,17 @@ public final class TableVersions {
 
   private TableVersions() {}
 
-  /** How many changes of files have ended on this server, with or without a version. */
+  /**
+   * Returns the number of file changes that have ended on this server, also in tables without a
+   * version.
+   */
   static long changes() {
     return CHANGES.get();
   }
 
   /**
-   * The present version of the table that a node of a plan reads. Null if no version tells whether
-   * its files changed.
+   * Returns the present version of the table that a node of a plan reads. Null if no version tells
+   * whether its files changed.
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
@@ -84,8 +90,8 @@ public final class TableVersions {
   }
 
   /**
-   * The folder of the table that a node of a plan reads, if such a table can have a version; else
-   * null.
+   * Returns the folder of the table that a node of a plan reads, if such a table can have a
+   * version; else null.
    */
   static Path folder(LogicalPlan node) {
     if (!TableSettings.keepsFileLists()
@@ -95,7 +101,8 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // What a stream has written has a log of its own.
+    // A folder that a stream has written needs no version, because the stream's log lists its
+    // files.
     return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1
         ? null
         : list.rootPaths().head();
@@ -104,14 +111,17 @@ public final class TableVersions {
   private static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
       throws AnalysisException {
     SessionCatalog catalog = session.sessionState().catalog();
-    // The plan may be older than the table of this name.
+    // Ask the catalog and not the plan, because the table may have been replaced since the plan was
+    // made.
     return catalog.getTableMetadata(table).partitionColumnNames().isEmpty()
         || catalog
             .listPartitions(table, Option.empty())
             .forall(partition -> Folders.contains(folder, new Path(partition.location())));
   }
 
-  /** Changes files in some folders, and tells all servers that keep a list of them. */
+  /**
+   * Runs an action that changes files in these folders, and gives the affected tables new versions.
+   */
   public static void change(Set<Path> folders, Configuration conf, Runnable change) {
     Change noted = new Change(TableSettings.keepsFileLists() ? folders : Set.of(), conf);
     try {
@@ -125,7 +135,7 @@ public final class TableVersions {
     }
   }
 
-  /** A change of files, from before the first one until after the last one. */
+  /** Marks tables as changing while their files are moved or deleted. */
   static final class Change {
     private final Set<Path> folders;
     private final Configuration conf;
@@ -143,12 +153,13 @@ public final class TableVersions {
     }
 
     /**
-     * To be called whether the change has succeeded or not. It never fails, because the rows are in
-     * the table: if the new version cannot be noted, the first note stays, and nobody keeps a list.
+     * Ends the change, whether it has succeeded or not. This never throws, because the rows are
+     * already in the table. If the new version cannot be written, the marker stays, and no server
+     * caches the file list.
      */
     void end() {
       try {
-        // They are looked for again, because a table may have got its first version meanwhile.
+        // Look up the notes again, because a table may have got its first version meanwhile.
         for (TableNotes notes : notes()) {
           notes.newVersion();
         }

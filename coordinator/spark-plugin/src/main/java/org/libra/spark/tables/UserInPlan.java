@@ -29,7 +29,7 @@ public final class UserInPlan extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // A view must go on asking who reads it.
+    // A view's definition must keep current_user(), so that each reader gets their own name.
     boolean definesView = plan instanceof CreateViewCommand || plan instanceof AlterViewAsCommand;
     if (definesView || !plan.containsPattern(TreePattern$.MODULE$.CURRENT_LIKE())) {
       return plan;
@@ -37,7 +37,7 @@ public final class UserInPlan extends Rule<LogicalPlan> {
     return replace(plan, new ReplaceCurrentLike(session.sessionState().catalogManager()));
   }
 
-  /** Spark's rule leaves out the plans of subqueries. */
+  /** Applies Spark's rule to a plan and to its subqueries, which the rule itself skips. */
   private static LogicalPlan replace(LogicalPlan plan, ReplaceCurrentLike rule) {
     return rule.apply(plan)
         .transformAllExpressions(

@@ -33,15 +33,15 @@ import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * What the operations of this server consume, and what they wait for. Libra asks for it: see {@code
- * CallsFromLibra}.
+ * Tracks what the operations of this server consume, and what they wait for. Coordinators poll
+ * these numbers.
  *
- * <p>The lock of this class guards all operations.
+ * <p>The lock of this class protects all operations.
  */
 public final class Operations extends SparkListener {
   private static final int MAX_OPERATIONS = 100_000;
 
-  /** Maximum number of missing rights that are noted of each operation. */
+  /** The maximum number of missing rights that are recorded for one operation. */
   private static final int MAX_MISSING = 100;
 
   private static final Duration KEPT_FOR = Duration.ofMinutes(10);
@@ -52,25 +52,26 @@ public final class Operations extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * Missing rights for {@link #takeMissing}. Libra asks for operations only while statements run,
-   * so it can miss short ones.
+   * The rights that requests have lacked, until {@link #takeMissingRights} is called. Libra polls
+   * operations only while statements run, so it could miss the rights of short ones.
    */
   private static final Map<RequiredRight, Boolean> MISSING = RecentEntries.upTo(1_000);
 
   /**
-   * The ends of a list of {@link #ALL} by their last change. Libra asks often, and few of them have
-   * changed since.
+   * The ends of a linked list of all operations, ordered by their last change. Libra polls often,
+   * and the list finds the few changed operations quickly.
    */
   private static Operation oldest;
 
   private static Operation newest;
 
   /**
-   * Counts all changes. It begins with the time, so that it is higher than in an earlier process.
+   * Numbers all changes. It starts from the current time, so that its values are higher than those
+   * of an earlier process.
    */
   private static long changes = System.currentTimeMillis() * 1000;
 
-  /** The operation's id of each stage, by stage id. */
+  /** Maps the id of each stage to the id of its operation. */
   private final Map<Integer, String> stages = RecentEntries.upTo(MAX_OPERATIONS);
 
   private final int coresPerTask;
@@ -79,15 +80,17 @@ public final class Operations extends SparkListener {
     coresPerTask = context.conf().getInt("spark.task.cpus", 1);
   }
 
-  /** Begins to count. To be called once for each SparkContext. */
-  public static void count(SparkContext context) {
+  /** Starts to track operations. Call this once for each SparkContext. */
+  public static void startListening(SparkContext context) {
     context.listenerBus().addToQueue(new Operations(context), QUEUE);
   }
 
   @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     String operation =
-        event.properties() == null ? null : event.properties().getProperty(Driver.JOB_GROUP);
+        event.properties() == null
+            ? null
+            : event.properties().getProperty(Driver.JOB_GROUP_PROPERTY);
     if (operation != null) {
       stages.put(event.stageInfo().stageId(), operation);
     }
@@ -111,7 +114,7 @@ public final class Operations extends SparkListener {
     }
   }
 
-  /** Tasks that run for long report what they have read so far. */
+  /** Records the metrics that long tasks report while they still run. */
   @Override
   public void onExecutorMetricsUpdate(SparkListenerExecutorMetricsUpdate event) {
     for (Tuple4<Object, Object, Object, scala.collection.immutable.Seq<AccumulableInfo>> task :
@@ -125,8 +128,8 @@ public final class Operations extends SparkListener {
   }
 
   /**
-   * Changes an operation, which need not be known yet. Does nothing without an id, because nobody
-   * could ask for it.
+   * Changes an operation, and creates it if necessary. An empty id is ignored, because no
+   * coordinator could ask for it.
    */
   private static synchronized void change(String id, Consumer<Operation> change) {
     if (id.isEmpty()) {
@@ -142,42 +145,42 @@ public final class Operations extends SparkListener {
   }
 
   /**
-   * Notes that the operation of this thread waits for a table.
+   * Records that the operation of this thread waits for the lock of a table.
    *
-   * @param others ids of the operations that it waits for, as they change
-   * @return to be closed when the wait has ended
+   * @param others gives the ids of the operations that currently block it
+   * @return an object that the caller must close when the wait has ended
    */
-  public static Wait waitFor(String table, Supplier<Collection<String>> others) {
-    Wait wait = new Wait(Driver.operation(), table, others);
+  public static Wait beginLockWait(String table, Supplier<Collection<String>> others) {
+    Wait wait = new Wait(Driver.operationId(), table, others);
     change(wait.id, it -> it.wait = wait);
     return wait;
   }
 
   /** Notes the tables that the operation of this thread uses. */
-  public static void noteTables(Set<String> reads, Set<String> writes) {
-    change(Driver.operation(), it -> it.noteTables(reads, writes));
+  public static void recordTables(Set<String> reads, Set<String> writes) {
+    change(Driver.operationId(), it -> it.recordTables(reads, writes));
   }
 
-  /** Notes the rights that a request lacks, as far as grants can give them. */
-  public static synchronized void noteMissing(List<RequiredRight> needs) {
+  /** Records the rights that a request lacks. Rights that no grant can give are left out. */
+  public static synchronized void recordMissingRights(List<RequiredRight> needs) {
     List<RequiredRight> grantable = needs.stream().filter(RequiredRight::isGrantable).toList();
-    if (grantable.isEmpty() || Grants.present().mode == Grants.Mode.OFF) {
+    if (grantable.isEmpty() || Grants.current().mode == Grants.Mode.OFF) {
       return;
     }
     grantable.forEach(need -> MISSING.put(need, true));
-    // The request need not belong to an operation.
+    // A request without an operation, such as an analysis, gets a random id.
     String operation =
-        Driver.operation().isEmpty() ? UUID.randomUUID().toString() : Driver.operation();
-    noteMissing(operation, grantable);
+        Driver.operationId().isEmpty() ? UUID.randomUUID().toString() : Driver.operationId();
+    recordMissingRights(operation, grantable);
   }
 
   /** Adds missing rights to the report about an operation. */
-  static void noteMissing(String operation, List<RequiredRight> needs) {
-    change(operation, it -> it.noteMissing(needs));
+  static void recordMissingRights(String operation, List<RequiredRight> needs) {
+    change(operation, it -> it.recordMissingRights(needs));
   }
 
   /** Returns the rights that requests have lacked since the last call. */
-  public static synchronized List<GrantMessages.Grant> takeMissing() {
+  public static synchronized List<GrantMessages.Grant> takeMissingRights() {
     List<GrantMessages.Grant> rights =
         MISSING.keySet().stream().map(RequiredRight::toMessage).toList();
     MISSING.clear();
@@ -194,11 +197,14 @@ public final class Operations extends SparkListener {
   }
 
   /**
+   * Reports the operations that have changed since an earlier report.
+   *
    * @param tasks the number of running tasks of each operation that has some
    */
   static synchronized OperationsReport changedSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
-    // A higher number comes from an earlier process.
+    // A number that this process has not reached comes from another process. Then all operations
+    // are reported.
     long first = since > changes ? 0 : since;
     List<Operation> changed = new ArrayList<>();
     for (Operation operation = newest;
@@ -212,8 +218,8 @@ public final class Operations extends SparkListener {
       int before = operation.runningTasks;
       operations.put(operation.id, operation.report(tasks.getOrDefault(operation.id, 0)));
       if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
-        // Its numbers change without events. So it is in the next answer too, for each node that
-        // asks.
+        // The numbers of a running operation change without events. So it must be in the next
+        // report too, for every node that asks.
         operation.becomeNewest();
       }
     }
@@ -228,14 +234,15 @@ public final class Operations extends SparkListener {
   }
 
   /**
-   * Counts the tasks that run now. Spark's events do not suffice: some are lost when there are
-   * many.
+   * Counts the running tasks in Spark's scheduler. Spark's events are not enough, because Spark
+   * drops some of them under load.
    */
   private static void countTasks(Schedulable pool, Map<String, Integer> tasks) {
     for (Schedulable entry : pool.schedulableQueue()) {
       if (entry instanceof TaskSetManager) {
         Properties properties = ((TaskSetManager) entry).taskSet().properties();
-        String operation = properties == null ? null : properties.getProperty(Driver.JOB_GROUP);
+        String operation =
+            properties == null ? null : properties.getProperty(Driver.JOB_GROUP_PROPERTY);
         if (operation != null && entry.runningTasks() > 0) {
           tasks.merge(operation, entry.runningTasks(), Integer::sum);
         }
@@ -245,7 +252,7 @@ public final class Operations extends SparkListener {
     }
   }
 
-  /** A running task: when it was first heard of, and what it has consumed since. */
+  /** A running task, with the time when it was first seen and what it has consumed so far. */
   private record Task(long startedAt, Usage usage) {}
 
   private static final class Operation {
@@ -258,12 +265,14 @@ public final class Operations extends SparkListener {
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
     private Wait wait;
 
-    /** The number of its last change, and its time by {@link System#nanoTime}. */
+    /**
+     * The number of the operation's last change, and the {@link System#nanoTime} of that change.
+     */
     private long change;
 
     private long changedAt;
 
-    /** Its neighbours in the list of all operations. */
+    /** The operation's neighbours in the linked list of all operations. */
     private Operation older;
 
     private Operation newer;
@@ -288,7 +297,10 @@ public final class Operations extends SparkListener {
       newest = this;
     }
 
-    /** Takes it out of the list, if it is in there. It is not the newest one. */
+    /**
+     * Removes the operation from the linked list, if it is in there. Never call this for the newest
+     * operation.
+     */
     void unlink() {
       if (oldest == this) {
         oldest = newer;
@@ -312,12 +324,12 @@ public final class Operations extends SparkListener {
       ended.add(usage);
     }
 
-    void noteTables(Set<String> read, Set<String> written) {
+    void recordTables(Set<String> read, Set<String> written) {
       reads.addAll(read);
       writes.addAll(written);
     }
 
-    void noteMissing(List<RequiredRight> needs) {
+    void recordMissingRights(List<RequiredRight> needs) {
       if (missing.size() < MAX_MISSING) {
         missing.addAll(needs);
       }
@@ -326,7 +338,7 @@ public final class Operations extends SparkListener {
     OperationsReport.Operation report(int tasks) {
       runningTasks = tasks;
       if (tasks == 0) {
-        // Their ends may have been lost.
+        // No task runs any more, although Spark may have dropped the events for their ends.
         running.clear();
       }
       Usage usage = new Usage();
@@ -352,7 +364,7 @@ public final class Operations extends SparkListener {
     }
   }
 
-  /** A wait for a table. */
+  /** An operation's wait for the lock of a table. */
   public static final class Wait implements AutoCloseable {
     private final String id;
     private final String table;

@@ -40,16 +40,19 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Tells why an operation takes its time: the plans that it runs, and the stages that compute them.
- * Libra asks for it: see {@code CallsFromLibra}.
+ * Collects the plans that an operation runs, and the stages that compute them. Libra uses them to
+ * explain why a statement is slow.
  *
- * <p>Spark keeps all this for its own web pages, with one gap: it does not say which stage computes
- * which part of a plan. So this listener notes the metrics that each stage changes. Every part of a
- * plan has metrics of its own.
+ * <p>Spark keeps this data for its own web UI, but does not say which stage computes which
+ * operator. So this listener records the metrics that each stage changes. Each operator has metrics
+ * of its own, which links it to its stages.
  */
 public final class Profiles extends SparkListener {
 
-  /** Spark itself keeps 1,000 plans and 1,000 stages, unless it is set otherwise. */
+  /**
+   * How many operations and stages are remembered. By default, Spark itself keeps only 1,000 plans
+   * and 1,000 stages.
+   */
   private static final int MAX_KEPT = 5_000;
 
   private static final int MAX_DESCRIPTION = 500;
@@ -63,8 +66,8 @@ public final class Profiles extends SparkListener {
 
   private Profiles() {}
 
-  /** Begins to take notes. To be called once for each SparkContext. */
-  public static void collect(SparkContext context) {
+  /** Starts to collect profiles. Call this once for each SparkContext. */
+  public static void startListening(SparkContext context) {
     context.listenerBus().addToQueue(new Profiles(), Operations.QUEUE);
   }
 
@@ -93,7 +96,7 @@ public final class Profiles extends SparkListener {
 
   @Override
   public void onStageCompleted(SparkListenerStageCompleted event) {
-    // Without the rest of the stage, which is large.
+    // Keep only the ids, because the whole stage takes a lot of memory.
     Set<Long> changed = changedMetrics(event.stageInfo());
     METRICS.put(event.stageInfo().stageId(), () -> changed);
   }
@@ -130,7 +133,7 @@ public final class Profiles extends SparkListener {
             .toList());
   }
 
-  /** The values of all metrics of a plan, as Spark shows them. */
+  /** Returns the values of all metrics of a plan, as Spark shows them. */
   @SuppressWarnings({"unchecked", "rawtypes"})
   private static Map<Long, String> values(SQLAppStatusStore store, long id) {
     return (Map) CollectionConverters.asJava(store.executionMetrics(id));

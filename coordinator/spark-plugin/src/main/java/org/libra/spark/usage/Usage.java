@@ -5,7 +5,7 @@ import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 
-/** What tasks have consumed. Not safe for several threads. */
+/** The totals of what some tasks have consumed. This class is not thread-safe. */
 public final class Usage {
   long coreMs;
   long readBytes;
@@ -15,7 +15,7 @@ public final class Usage {
   long tasks;
   long failedTasks;
 
-  /** Of a task that has ended. */
+  /** Returns what an ended task has consumed. */
   public static Usage of(SparkListenerTaskEnd event, int coresPerTask) {
     Usage usage = new Usage();
     TaskMetrics metrics = event.taskMetrics();
@@ -31,7 +31,7 @@ public final class Usage {
     return usage;
   }
 
-  /** Of a task that runs, as far as it has reported it. */
+  /** Returns what a running task has reported so far. */
   static Usage of(Iterable<AccumulableInfo> metrics) {
     Usage usage = new Usage();
     for (AccumulableInfo metric : metrics) {

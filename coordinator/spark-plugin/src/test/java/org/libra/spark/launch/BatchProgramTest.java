@@ -26,11 +26,11 @@ final class BatchProgramTest {
   void theExitCodeAndTheOutputAreKept() throws IOException {
     BatchProgram program = start("echo $GREETING; echo \"[$SPARK_LIBRA_SECRET]\" >&2; pwd; exit 7");
     assertEquals(7, program.await());
-    List<String> output = Files.readAllLines(BatchProgram.log(folder));
+    List<String> output = Files.readAllLines(BatchProgram.logFile(folder));
     // The program does not get what belongs to the driver.
     assertEquals(
         List.of("hello", "[]", BatchProgram.workFolder(folder).toRealPath().toString()), output);
-    BatchProgram.clean(folder);
+    BatchProgram.deleteFiles(folder);
     assertFalse(Files.exists(folder));
   }
 
@@ -44,7 +44,7 @@ final class BatchProgramTest {
     while (!Files.exists(work.resolve("ready"))) {
       BatchProgram.Clock.sleep(10);
     }
-    new Thread(program::end).start();
+    new Thread(program::terminate).start();
     assertEquals(128 + 15, program.await());
     assertTrue(Files.exists(work.resolve("cleaned")));
   }
@@ -59,7 +59,7 @@ final class BatchProgramTest {
     String child =
         "trap \"touch ended; exit\" TERM; touch ready; for _ in $(seq 300); do sleep 0.1; done";
     start("sh -c '" + child + "' & until test -e ready; do sleep 0.1; done; exit 3");
-    assertEquals(3, BatchProgram.ofKilledDriver(folder).await());
+    assertEquals(3, BatchProgram.startedByEarlierDriver(folder).await());
     assertTrue(Files.exists(work.resolve("ended")));
   }
 
@@ -67,7 +67,7 @@ final class BatchProgramTest {
   @Test
   void aProgramWithoutAProcessIdIsNotLost() throws IOException {
     BatchProgram program = start("sleep 3; exit 5");
-    while (!Files.exists(BatchProgram.log(folder))) {
+    while (!Files.exists(BatchProgram.logFile(folder))) {
       BatchProgram.Clock.sleep(10);
     }
     Files.delete(folder.resolve("pid"));
@@ -76,16 +76,16 @@ final class BatchProgramTest {
 
   @Test
   void noDriverStartsTheProgramAgain() throws IOException {
-    assertNull(BatchProgram.ofKilledDriver(folder));
+    assertNull(BatchProgram.startedByEarlierDriver(folder));
     assertEquals(0, start("echo once").await());
     assertThrows(IOException.class, () -> start("echo twice"));
-    assertEquals(0, BatchProgram.ofKilledDriver(folder).await());
-    assertEquals(List.of("once"), Files.readAllLines(BatchProgram.log(folder)));
+    assertEquals(0, BatchProgram.startedByEarlierDriver(folder).await());
+    assertEquals(List.of("once"), Files.readAllLines(BatchProgram.logFile(folder)));
   }
 
   @Test
   void onlyTheOwnerCanReadTheSettings() throws IOException {
-    Path conf = BatchProgram.conf(folder, Map.of("spark.a", "b = c"));
+    Path conf = BatchProgram.writeConf(folder, Map.of("spark.a", "b = c"));
     assertEquals(
         "rw-------",
         java.nio.file.attribute.PosixFilePermissions.toString(Files.getPosixFilePermissions(conf)));

@@ -52,7 +52,7 @@ class GrantsTest {
   }
 
   private static boolean allow(Caller caller, Right right, Securable object) {
-    return Grants.present().allow(new RequiredRight(caller, right, object));
+    return Grants.current().allows(new RequiredRight(caller, right, object));
   }
 
   private static void grant(String mode, String... grants) throws IOException {
@@ -99,7 +99,7 @@ class GrantsTest {
     Caller reader = caller("alice", "{'isAdmin': true, 'isReader': true}");
     for (String mode : List.of("OFF", "REPORT", "ON")) {
       grant(mode);
-      assertTrue(Grants.present().bind(reader), mode);
+      assertTrue(Grants.current().isEnforcedFor(reader), mode);
       assertTrue(allow(reader, Right.SELECT, ORDERS), mode);
       for (Right right : List.of(Right.MODIFY, Right.OWN, Right.CODE, Right.PATH)) {
         assertFalse(allow(reader, right, ORDERS), mode + right);
@@ -111,7 +111,7 @@ class GrantsTest {
   private static boolean mayUpload(String name, Caller caller) {
     AddArtifactsRequest.Builder upload = AddArtifactsRequest.newBuilder();
     upload.getBatchBuilder().addArtifactsBuilder().setName(name);
-    return RightsCheck.needs(upload.build(), caller).stream().allMatch(Grants.present()::allow);
+    return RightsCheck.needs(upload.build(), caller).stream().allMatch(Grants.current()::allows);
   }
 
   @Test

@@ -47,7 +47,7 @@ class RequiredRightsTest {
   }
 
   private static RequiredRights rightsOf(String sql) throws Exception {
-    RequiredRights rights = new RequiredRights(spark.session(), Grants.present());
+    RequiredRights rights = new RequiredRights(spark.session(), Grants.current());
     rights.add(
         spark.analyze(sql.replace("/FILES", files.toString())),
         Caller.of("bob", CallerInfo.PLAIN_USER));

@@ -108,7 +108,7 @@ class SessionStatesTest {
       ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
       request.getUserContextBuilder().setUserId("ann");
       request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(sql);
-      SessionStates.note(request.build());
+      SessionStates.recordOrRefuse(request.build());
       session(one).sql(sql).collectAsList();
       changes(one, 0);
     }
@@ -138,7 +138,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().setCommand(command);
-    SessionStates.note(request.build());
+    SessionStates.recordOrRefuse(request.build());
     session.sql(sql).createOrReplaceTempView(name);
     changes(one, 0);
   }
@@ -204,7 +204,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(files);
-    SessionStates.note(request.build());
+    SessionStates.recordOrRefuse(request.build());
     session.sql(files);
     SparkSession moved = move();
     assertEquals("[2]", rows(session, "SELECT * FROM frame"));
@@ -503,7 +503,7 @@ class SessionStatesTest {
     ReleaseSessionRequest.Builder request =
         ReleaseSessionRequest.newBuilder().setSessionId(session);
     request.getUserContextBuilder().setUserId("ann");
-    SessionStates.note(request.build());
+    SessionStates.recordOrRefuse(request.build());
   }
 
   /** Uploads ten bytes. */
@@ -511,7 +511,7 @@ class SessionStatesTest {
     AddArtifactsRequest.Builder request = AddArtifactsRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getBeginChunkBuilder().setName(name);
-    SessionStates.note(request.build());
+    SessionStates.recordOrRefuse(request.build());
     Path file = Files.writeString(folder.resolve("data"), "0123456789");
     SparkConnectService$.MODULE$
         .sessionManager()

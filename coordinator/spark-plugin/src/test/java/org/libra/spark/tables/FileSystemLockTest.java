@@ -138,7 +138,7 @@ class FileSystemLockTest {
     FileSystemLock one = take("lock", false);
     FileSystemLock other = take("lock", false);
     one.release();
-    other.check();
+    other.checkStillHeld();
     other.release();
     take("lock", true).release();
   }
@@ -160,11 +160,11 @@ class FileSystemLockTest {
       assertEquals(1, tickets("lock"));
       suspended.signal("CONT");
       assertTrue(suspended.check().startsWith("this Spark server has lost its lock on orders"));
-      lock.check();
+      lock.checkStillHeld();
       lock.release();
     }
     assertFalse(waiting.isDone());
-    living.check();
+    living.checkStillHeld();
     living.release();
     waiting.get().release();
     assertEquals(0, fs.listStatus(folder("of-the-living")).length);

@@ -52,7 +52,7 @@ class JobFolderTest {
                 for (int round = 0; round < 25; round++) {
                   job.create();
                   fs.create(rows).close();
-                  job.check();
+                  job.checkNotDeleted();
                   assertTrue(fs.exists(rows));
                   job.remove();
                 }
@@ -73,7 +73,7 @@ class JobFolderTest {
     fs.delete(path("_temporary"), true);
     // A task that goes on creates the folder again.
     fs.create(path("_temporary/1/rows")).close();
-    String message = assertThrows(IOException.class, job::check).getMessage();
+    String message = assertThrows(IOException.class, job::checkNotDeleted).getMessage();
     assertTrue(
         message.startsWith("nothing was written: ") && message.contains(table.toString()), message);
   }
@@ -86,7 +86,7 @@ class JobFolderTest {
     fs.create(path("day=1/part-0.parquet")).close();
     Path folder = fs.makeQualified(new Path(table.toString()));
     JobFolder.clear(fs, folder, folder);
-    job.check();
+    job.checkNotDeleted();
     assertEquals(1, fs.listStatus(new Path(table.toString())).length);
   }
 
@@ -97,7 +97,7 @@ class JobFolderTest {
     fs.create(path("part-0.parquet")).close();
     JobFolder.clear(
         fs, fs.makeQualified(new Path(table.toString())), fs.makeQualified(path("orders")));
-    job.check();
+    job.checkNotDeleted();
     assertFalse(fs.exists(path("part-0.parquet")));
   }
 
@@ -109,6 +109,6 @@ class JobFolderTest {
     fs.setTimes(path("_temporary/1"), System.currentTimeMillis() - TimeUnit.DAYS.toMillis(8), -1);
     job(3).remove();
     assertFalse(fs.exists(path("_temporary/1")));
-    job(2).check();
+    job(2).checkNotDeleted();
   }
 }

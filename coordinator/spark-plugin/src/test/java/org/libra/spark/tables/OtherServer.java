@@ -57,7 +57,7 @@ final class OtherServer implements AutoCloseable {
     System.out.println("ready");
     System.in.read();
     try {
-      lock.check();
+      lock.checkStillHeld();
       System.out.println("none");
     } catch (IOException error) {
       System.out.println(error.getMessage());

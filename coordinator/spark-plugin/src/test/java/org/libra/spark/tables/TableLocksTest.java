@@ -25,22 +25,22 @@ class TableLocksTest {
   private Future<?> use(String table, boolean isExclusive) {
     return statement.submit(
         () -> {
-          TableLocks.Side side = locks.side(table, isExclusive);
-          side.takeUnlessInterrupted();
-          side.release();
+          TableLocks.Handle handle = locks.handle(table, isExclusive);
+          handle.takeUnlessInterrupted();
+          handle.release();
           return null;
         });
   }
 
   @Test
   void onlyTheSameTableIsLocked() throws Exception {
-    TableLocks.Side exclusive = locks.side("orders", true);
+    TableLocks.Handle exclusive = locks.handle("orders", true);
     exclusive.take();
     use("customers", true).get();
     exclusive.release();
     use("orders", true).get();
 
-    TableLocks.Side shared = locks.side("orders", false);
+    TableLocks.Handle shared = locks.handle("orders", false);
     shared.take();
     use("orders", false).get();
     shared.release();
@@ -48,7 +48,7 @@ class TableLocksTest {
 
   @Test
   void whoeverWaitsCanBeInterrupted() throws Exception {
-    TableLocks.Side exclusive = locks.side("orders", true);
+    TableLocks.Handle exclusive = locks.handle("orders", true);
     exclusive.take();
     Future<?> waits = use("orders", false);
     statement.shutdownNow();
