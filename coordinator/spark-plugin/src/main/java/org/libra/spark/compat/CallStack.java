@@ -72,8 +72,8 @@ public final class CallStack {
   }
 
   /**
-   * Returns the name of a frame's method is slow to read. So {@code types} first chooses the frames
-   * by class.
+   * Returns whether a matching method is on the stack. {@code types} first selects the frames by
+   * class, because reading the name of a method is slow.
    */
   private static boolean has(Predicate<String> types, BiPredicate<String, String> method) {
     return StackWalker.getInstance()

@@ -77,8 +77,10 @@ class ProtocolTest {
   void aMessageHasTheFieldsOfItsExampleAndIgnoresOthers(String name) throws IOException {
     String ofLaterRelease = example(name).put("newField", 1).toString();
     assertEquals(example(name), readAndWrite(ofLaterRelease, MESSAGES.get(name)));
-    // Null fields are not written, so the comparison above cannot see a new optional field.
-    assertEquals(example(name).size(), MESSAGES.get(name).getRecordComponents().length);
+    // Json.write leaves out nulls. This mapper writes them, so it shows fields that the example
+    // lacks.
+    Object message = Json.read(ofLaterRelease, MESSAGES.get(name));
+    assertEquals(example(name), TREES.readTree(TREES.writeValueAsString(message)));
   }
 
   @Test
