@@ -8,12 +8,12 @@
 A slow test is due in its turn, and if a file of its subject has changed. A test that is not listed always runs.
 """
 
-import collections
 import dataclasses
 import fnmatch
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tomllib
@@ -25,6 +25,7 @@ TURNS = 10
 
 @dataclasses.dataclass
 class SlowTest:
+    # The name of a test, or a pattern for the tests of a module, such as `browser::login::*`.
     name: str
     turn: int
     subject: str
@@ -92,23 +93,23 @@ def check(tests, promises, listed):
     """Plays ten commits that change nothing. Returns what is wrong."""
     cases = [(name, case) for suite in listed["rust-suites"].values() for name, case in suite["testcases"].items()]
     faults = [f"{name} is ignored, so it never runs" for name, case in cases if case["ignored"]]
-    stages = (ROOT / "tests/run").read_text()
-    exists = collections.Counter(name for name, _ in cases)
-    exists.update(test.name for test in tests if f'is_chosen "{test.name}"' in stages)
-    slow = collections.Counter(test.name for test in tests)
+    names = [name for name, _ in cases] + re.findall(r'is_chosen "(stage::\w+)"', (ROOT / "tests/run").read_text())
+    covered = {test.name: set(fnmatch.filter(names, test.name)) for test in tests}
+    slow = set().union(*covered.values())
     never = set(slow)
     for commits in range(TURNS):
-        chosen = [test.name for test in tests if why_due(test, commits)]
-        never -= set(chosen)
-        print(f"commit {commits}: {len(exists.keys() - slow.keys())} fast tests, and {len(chosen)} slow ones")
+        chosen = set().union(*(covered[test.name] for test in tests if why_due(test, commits)))
+        never -= chosen
+        print(f"commit {commits}: {sum(name not in slow for name in names)} fast tests, and {len(chosen)} slow ones")
+    # A stage has no fast form: without a row it never runs.
+    never |= {name for name in names if name.startswith("stage::")} - slow
     faults += [f"{name} has no turn; turns are 0 to {TURNS - 1}" for name in never]
-    faults += [f"{name} is listed twice" for name, count in slow.items() if count > 1]
-    faults += [f"{exists[name]} tests are called {name}; one must be" for name in slow if exists[name] != 1]
+    faults += [f"no test is called {name}" for name, found in covered.items() if not found]
     tracked = git("ls-files", "--cached", "--others", "--exclude-standard")
     patterns = {(test.subject, pattern) for test in tests for pattern in test.files}
     faults += [f"{subject}: no file is {it}" for subject, it in patterns if not fnmatch.filter(tracked, it)]
-    for promise, names in promises.items():
-        faults += [f"{promise}: {name} must exist and always run" for name in names if name in slow or name not in exists]
+    for promise, proofs in promises.items():
+        faults += [f"{promise}: {it} must exist and always run" for it in proofs if it in slow or it not in names]
     return sorted(faults)
 
 
