@@ -1,6 +1,6 @@
 //! Tables of Apache Iceberg, which two users write and read through all ports.
 //!
-//! Needs what `tests/run plugin` provides: `SPARK_HOME` of a Spark that Iceberg runs on, `LIBRA_TEST_ICEBERG` with
+//! Needs what `tests/run slow iceberg` provides: `SPARK_HOME` of a Spark that Iceberg runs on, `LIBRA_TEST_ICEBERG` with
 //! the jar, `LIBRA_TEST_CLIENTS` and the built binary `libra`.
 
 use anyhow::{Context, Result};
@@ -13,7 +13,7 @@ const EXTENSIONS: &str = "org.apache.iceberg.spark.extensions.IcebergSparkSessio
 async fn real_two_users_share_iceberg_tables() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let jar = std::env::var("LIBRA_TEST_ICEBERG")
-        .context("LIBRA_TEST_ICEBERG is not set: run `tests/run plugin`")?;
+        .context("LIBRA_TEST_ICEBERG is not set: run `tests/run slow iceberg`")?;
     let warehouse = folder.path().join("warehouse").display().to_string();
     let spark = SparkServer::builder()
         .with_plugin()

@@ -1,6 +1,6 @@
 //! Real clients of Apache Livy: Airflow's `LivyOperator`, the package `livy` and dbt-fabricspark.
 //!
-//! Needs what `tests/run long` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_LIVY` and
+//! Needs what `tests/run slow` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_LIVY` and
 //! `LIBRA_TEST_LIVY_DBT`.
 
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ const PAUSE: &str = "8";
 
 fn python(variable: &str) -> Result<PathBuf> {
     let folder = std::env::var_os(variable);
-    let folder = folder.with_context(|| format!("{variable} is not set: run `tests/run long`"))?;
+    let folder = folder.with_context(|| format!("{variable} is not set: run `tests/run slow`"))?;
     Ok(Path::new(&folder).join("bin/python"))
 }
 

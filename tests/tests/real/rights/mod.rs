@@ -101,7 +101,7 @@ async fn long_real_rights_hold_in_applications_of_sessions() -> Result<()> {
 #[tokio::test]
 async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Result<()> {
     const WHY: &str = "Libra's plug-in was built for Spark ";
-    let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run long`")?;
+    let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run slow`")?;
     let spark = SparkServer::builder().with_plugin();
     let spark = spark.start_in(home.into()).await?;
     let node = Libra::on(&spark.endpoint()).start().await?;
