@@ -122,7 +122,7 @@ impl Inner {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use libra_proto::types::{NodeId, comparable_address};
+    use libra_proto::types::NodeId;
     use openraft::Membership;
 
     use super::*;

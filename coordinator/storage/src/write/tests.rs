@@ -294,7 +294,7 @@ fn follow(file: &ResultFile, bytes: &mut Vec<u8>) {
     let growth = file.growth();
     let position = |bytes: &[u8]| HEADER_LEN + bytes.len() as u64;
     while position(bytes) < growth.end {
-        let piece = growth.piece(position(bytes)).unwrap();
+        let piece = growth.segment(position(bytes)).unwrap();
         assert!(piece.byte_len() > 0);
         for (at, part) in piece.parts {
             assert_eq!(at, position(bytes));
