@@ -29,9 +29,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval between status requests to Spark while the client is connected to no node. It is shorter, because
 /// the statement's slot may soon be free.
 const LOST_CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// While a client is lost, the watcher reads at most this many bytes of its result. Spark keeps the last 10 MB
-/// that it has sent (`observerRetryBufferSize`), so a client that comes back can still read everything.
-const MAX_READ_BYTES: usize = 8 << 20;
+/// While a client is lost, the watcher reads at most this many bytes of its result. Without the plug-in, Spark keeps
+/// only the last 10 MB that it has sent (`observerRetryBufferSize`), and a client that comes back needs all of them.
+/// Spark sends up to two batches of 2.8 MB and a flow-control window of 2 MiB beyond this limit.
+const MAX_READ_BYTES: usize = 1 << 20;
 /// Pause between two interrupts.
 const INTERRUPT_PAUSE: Duration = Duration::from_millis(250);
 /// If Spark does not report the end of an interrupted operation within this time, the watcher ends the operation
@@ -86,7 +87,8 @@ impl Watcher {
                 self.check(&mut last_check).await
             };
             match end {
-                Ok(Some((state, error))) => {
+                Ok(Some(end)) => {
+                    let (state, error) = with_lost_client(end, &self.current_record());
                     if let Some(outcome) = self.finish(state, error).await {
                         return outcome;
                     }
@@ -163,8 +165,17 @@ impl Watcher {
             let has_ended = state != StreamState::Running;
             return Ok(has_ended.then_some((StatementState::Cancelled, None)));
         }
+        // A poison succeeds under the operation's id. This watcher sends it only after `STOP_WITHIN`, and an earlier
+        // watcher only if the stop was requested before this one began.
+        let first = &self.statement;
+        let is_unpoisoned = since.elapsed() < STOP_WITHIN
+            && first.cancel_requested_at_ms == 0
+            && first.timed_out_at_ms == 0;
         self.spark.interrupt(operation, false).await?;
         let state = self.spark.status(operation).await?;
+        if state == Some(OperationState::Succeeded) && is_unpoisoned {
+            return Ok(Some((StatementState::Succeeded, None)));
+        }
         if state == Some(OperationState::Cancelled) {
             return Ok(Some(end_of_cancelled(&self.spark, &self.statement).await));
         }
@@ -287,6 +298,25 @@ impl Watcher {
 }
 
 type End = (StatementState, Option<StatementError>);
+
+/// Makes the end of a stopped statement name its reason, if that is the loss of its client. The registry stops such a
+/// statement with a request to cancel it. That request has no sender's address, because it comes from a node.
+fn with_lost_client(end: End, statement: &StatementRecord) -> End {
+    let forwarded = statement.forwarded.as_ref();
+    let sender = statement.cancelled_by.as_ref();
+    let is_lost = statement.cancel_requested_at_ms != 0
+        && sender.is_none_or(|it| it.client.is_empty())
+        && forwarded.is_some_and(|it| it.left_at_ms != 0 || !it.reattachable);
+    let reason = "its client has gone, so Libra has stopped the statement";
+    let error = match &end {
+        (StatementState::Cancelled, _) if is_lost => ErrorClass::Interrupted.error(reason),
+        (_, Some(error)) if is_lost && error.error_class == ErrorClass::OutcomeUnknown.name() => {
+            ErrorClass::OutcomeUnknown.error(format!("{reason}. It may already have written data"))
+        }
+        _ => return end,
+    };
+    (StatementState::Failed, Some(error))
+}
 
 /// The end of a statement whose client was lost before it had sent the operation to Spark.
 fn never_ran() -> End {

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use libra_actors::spark::{
-    MAX_OPERATION_START_TIME, OperationState, SparkError, SparkErrorKind, classify,
-};
+use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
 use libra_front::{Failure, POOL, parse_header, statement_tags};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::spark::release_execute_request::Release;
@@ -23,12 +21,15 @@ use tonic::body::Body;
 
 use super::call::{Call, Connect, malformed, one_message};
 use super::operations::{
-    OperationId, OperationStream, SentBeforeCommit, is_reattachable, note_changes, starts_stream,
+    OperationId, OperationStream, SentBeforeCommit, has_succeeded, is_reattachable, note_changes,
+    starts_stream,
 };
 use super::plan::{Execution, Kind};
 use super::status;
 use super::upstreams::Upstream;
-use super::watched::{EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, reattach_response};
+use super::watched::{
+    EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, read_to_end, reattach_response,
+};
 
 /// Longest time that one call waits for a slot. The client then continues the wait with a new call, because proxies
 /// abort longer calls.
@@ -342,7 +343,11 @@ impl Connect {
         };
         let query = call.query.clone();
         let again = query.map(|query| self.execute_again(call.clone(), query));
-        WatchedBody::response(response, stream, early_end.boxed(), again)
+        let response = WatchedBody::response(response, stream, early_end.boxed(), again);
+        if reattachable {
+            return response;
+        }
+        response.map(read_to_end)
     }
 
     pub(super) async fn reattach(
@@ -450,8 +455,10 @@ impl Connect {
         }
         self.operations.take_release(&operation);
         let is_whole = matches!(request.release, Some(Release::ReleaseAll(_)));
-        let gives_up =
-            |it: &Arc<StatementRecord>| is_whole && !it.state().has_ended() && !starts_stream(it);
+        // Spark refuses to release an operation that is not reattachable. Such an operation ends with its stream.
+        let gives_up = |it: &Arc<StatementRecord>| {
+            is_whole && is_reattachable(it) && !it.state().has_ended() && !starts_stream(it)
+        };
         if let Some(record) = record.filter(gives_up) {
             let (service, caller) = (self.service.clone(), call.caller.clone());
             let given_up = give_up(service, caller, Arc::clone(&call.upstream), record);
@@ -547,8 +554,7 @@ async fn give_up(
             .await;
     }
     note_changes(&service, &record, &upstream).await;
-    let spark = upstream.client.session(&upstream.incarnation);
-    if let Ok(Some(OperationState::Succeeded)) = spark.status(id).await {
+    if has_succeeded(&record, &upstream).await {
         let (job, state) = (JobId(record.job), StatementState::Succeeded);
         return service.end_operation(job, state, None, false, None).await;
     }

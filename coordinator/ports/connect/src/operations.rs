@@ -252,7 +252,7 @@ pub(super) async fn note_changes(service: &Service, record: &StatementRecord, up
 }
 
 /// Whether an operation has succeeded although its client disconnected. Some clients do not wait for the last response.
-async fn has_succeeded(record: &StatementRecord, upstream: &Upstream) -> bool {
+pub(super) async fn has_succeeded(record: &StatementRecord, upstream: &Upstream) -> bool {
     let spark = upstream.client.session(&upstream.incarnation);
     for _ in 0..MAX_STATUS_CHECKS {
         match spark.status(&record.operation_id).await {

@@ -5,17 +5,20 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue};
+use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame};
 use libra_actors::spark::started;
 use libra_proto::registry::StreamingQuery;
 use libra_proto::spark::ExecutePlanResponse;
 use libra_proto::spark::execute_plan_response::ResponseType;
 use prost::Message as _;
+use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -27,6 +30,8 @@ const HEAD_BYTES: usize = 39;
 const SCHEMA_TAG: u8 = 0x3a;
 /// Number of bytes before each gRPC message: a flag, and the message's length.
 const PREFIX_BYTES: usize = 5;
+/// How long [`read_to_end`] reads for a client that has left.
+const READ_TO_END_TIME: Duration = Duration::from_secs(3);
 
 /// An event of an operation.
 #[derive(Debug)]
@@ -151,6 +156,46 @@ impl<L: Listener> WatchedBody<L> {
             None => StreamEvent::Ended,
         };
         self.listener.on_event(event)
+    }
+}
+
+/// Returns a body that this node reads on for a moment if its client leaves early.
+///
+/// ADBC closes its stream as soon as it has what it needs. If the node closed the stream from Spark too, Spark would
+/// cancel an operation whose work is done, and the body's listener would not learn that it has succeeded.
+pub(super) fn read_to_end(body: Body) -> Body {
+    Body::new(ReadToEnd(body))
+}
+
+struct ReadToEnd(Body);
+
+impl HttpBody for ReadToEnd {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = ready!(Pin::new(&mut self.0).poll_frame(context));
+        if !matches!(&frame, Some(Ok(frame)) if frame.is_data()) {
+            self.0 = Body::empty();
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+}
+
+impl Drop for ReadToEnd {
+    fn drop(&mut self) {
+        let mut rest = std::mem::take(&mut self.0);
+        if !rest.is_end_stream() {
+            let read = async move { while let Some(Ok(_)) = rest.frame().await {} };
+            tokio::spawn(timeout(READ_TO_END_TIME, read));
+        }
     }
 }
 
@@ -353,7 +398,7 @@ mod tests {
     use std::future::pending;
 
     use futures::stream;
-    use http_body_util::{BodyExt as _, StreamBody};
+    use http_body_util::StreamBody;
 
     use super::*;
 

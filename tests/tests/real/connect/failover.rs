@@ -7,7 +7,7 @@ use serde_json::json;
 use super::clients::{Notebook, first_id};
 use super::{TIME_LIMIT, occupy_slot, statement_with};
 
-/// Number of rows of 1 KB: much more than the network buffers hold for a client that does not read.
+/// Number of rows of 1 KB: much more than the flow-control window of `notebook.py`.
 const ROWS: u64 = 60_000;
 
 /// Long enough for a kill in the middle, even on a busy machine.
@@ -57,6 +57,12 @@ async fn real_a_download_goes_on_when_its_coordinator_is_killed() -> Result<()> 
     );
     let begin = format!("rows = spark.sql('{query}').toLocalIterator(); next(rows).id");
     notebook.run(&begin).await?;
+    // Then Spark has filled the client's window, and is further ahead of it than the 10 MB that plain Spark keeps.
+    until("Spark to compute all rows", TIME_LIMIT, || async {
+        let all = spark.rest.executions_of(marker).await?;
+        Ok(all.iter().any(|execution| execution.status == "COMPLETED"))
+    })
+    .await?;
     let statement = statement_with(cluster.api(2)?, marker, |_| true).await?;
     assert_eq!(statement.state, State::Running, "killed too late");
     cluster.kill9(1)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::{Cluster, Marker, SparkRest, SparkServer, State, until};
+use libra_tests::harness::{Api, Cluster, Marker, SparkRest, SparkServer, State, until};
 
 use super::clients::{Client, Notebook, file, first_id, program};
 use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, statement_with};
@@ -19,6 +19,14 @@ async fn until_stopped(rest: &SparkRest, marker: Marker, limit: Duration) -> Res
     .await
 }
 
+/// Checks that the statement says why it has ended. Nobody has cancelled it.
+async fn has_lost_its_client(api: &Api, marker: Marker) -> Result<()> {
+    let statement = statement_with(api, marker, |it| it.state.has_ended()).await?;
+    assert_eq!(statement.state, State::Failed, "{statement:?}");
+    assert!(format!("{:?}", statement.error).contains("its client has gone"));
+    Ok(())
+}
+
 #[tokio::test]
 async fn real_the_query_of_a_killed_adbc_client_is_stopped_in_spark() -> Result<()> {
     let (spark, libra) = coordinator().await?;
@@ -31,8 +39,23 @@ async fn real_the_query_of_a_killed_adbc_client_is_stopped_in_spark() -> Result<
     spark.rest.until_running(marker, TIME_LIMIT).await?;
     adbc.kill()?;
     until_stopped(&spark.rest, marker, TIME_LIMIT).await?;
+    has_lost_its_client(&libra.api, marker).await
+}
+
+#[tokio::test]
+async fn real_a_statement_succeeds_if_adbc_leaves_before_the_last_response() -> Result<()> {
+    let (_, libra) = coordinator().await?;
+    let marker = Marker::new();
+    let mut adbc = program("python")?;
+    // The row of the first task comes at once, and the second task takes a moment longer.
+    let sleep = "reflect('java.lang.Thread', 'sleep', id * 500)";
+    adbc.arg(file("adbc.py"))
+        .arg(format!("sc://127.0.0.1:{}", libra.connect()))
+        .arg(format!("SELECT {marker}, {sleep} FROM range(0, 2, 1, 2)"))
+        .arg("first");
+    let _adbc = Client::start("ADBC", adbc)?;
     let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;
-    assert_eq!(statement.state, State::Cancelled);
+    assert_eq!(statement.state, State::Succeeded, "{statement:?}");
     Ok(())
 }
 
@@ -58,8 +81,7 @@ async fn long_queries_of_dead_notebooks_are_stopped_after_five_minutes() -> Resu
     cluster.kill9(1)?;
     for marker in markers {
         until_stopped(&rest, marker, NOTEBOOK_STOP_TIMEOUT).await?;
-        let statement = statement_with(cluster.api(2)?, marker, |it| it.state.has_ended()).await?;
-        assert_eq!(statement.state, State::Cancelled);
+        has_lost_its_client(cluster.api(2)?, marker).await?;
     }
     Ok(())
 }

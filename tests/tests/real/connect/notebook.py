@@ -24,7 +24,9 @@ class Target(DefaultChannelBuilder):
 def channels(url):
     if Target.endpoint:
         # Without this option, gRPC sends the whole list of addresses as the host name.
-        return Target(url, [("grpc.default_authority", "coordinators")])
+        authority = ("grpc.default_authority", "coordinators")
+        # gRPC enlarges its flow-control window by what it measures. A fixed, large one makes each run the hard case.
+        return Target(url, [authority, ("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 24 << 20)])
     return DefaultChannelBuilder(url)
 
 

@@ -66,6 +66,7 @@ final class LibraExtensions {
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     showEarlierName(context.conf());
+    keepSentResponses(context.conf());
     Operations.startListening(context);
     Profiles.startListening(context);
     extensions.injectParser(
@@ -106,6 +107,17 @@ final class LibraExtensions {
           conf.get(INTERCEPTORS)
               .replace(LibraInterceptor.class.getName(), PoolInterceptor.class.getName()));
     }
+  }
+
+  /**
+   * A client whose coordinator dies loses all that is in its flow-control window, and Spark must
+   * send that again. gRPC can enlarge the window beyond the 10 MB that Spark keeps by default. Each
+   * running download can fill the buffer, so a small driver gets a smaller one.
+   */
+  private static void keepSentResponses(SparkConf conf) {
+    long megabytes = Math.max(10, Math.min(64, (Runtime.getRuntime().maxMemory() >> 20) / 32));
+    conf.setIfMissing(
+        "spark.connect.execute.reattachable.observerRetryBufferSize", megabytes + "m");
   }
 
   private static void configure(SparkContext context) {
