@@ -41,7 +41,8 @@ fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
     };
     // The link changes in one step, because a worker may fetch the jar meanwhile.
     let link = folder.join(format!("link-{}", Uuid::new_v4()));
-    symlink(std::path::absolute(&jar)?, &link)?;
+    // Some file systems have no links.
+    symlink(std::path::absolute(&jar)?, &link).or_else(|_| fs::copy(&jar, &link).map(drop))?;
     fs::rename(link, offered_jar(folder))?;
     Ok(jar)
 }
