@@ -54,7 +54,9 @@ public final class Application {
 
   private final String id;
 
-  /** This id distinguishes this process from others that were launched for the same application. */
+  /**
+   * A random id of this process. Libra may launch several processes for one application.
+   */
   private final String driver = UUID.randomUUID().toString();
 
   private final long patienceMs;
@@ -83,7 +85,7 @@ public final class Application {
     application.hasStarted = true;
     SparkContext context = session.sparkContext();
     while (application.isWanted(application.running(context))) {
-      // The coordinator delays its answer, so this loop does not spin.
+      // The report is a long poll, so this loop does not spin.
       if (context.isStopped()) {
         LOG.error("the SparkContext has stopped: this driver is of no use any more");
         Runtime.getRuntime().halt(1);
@@ -106,8 +108,7 @@ public final class Application {
   }
 
   /**
-   * Starts the server and reports its address. If the start fails, this reports the error and ends
-   * the process.
+   * Starts the Spark Connect server and reports its address to Libra. If the start fails, reports the error and exits.
    */
   private SparkSession serve() throws Exception {
     byte[] random = new byte[32];
@@ -231,7 +232,9 @@ public final class Application {
     }
   }
 
-  /** Returns the answer of the first coordinator that has one; null if none has. */
+  /**
+   * Sends a report once. Returns the first answer of a coordinator, or null if none answers.
+   */
   private Response ask(Report report) {
     return coordinators.post("/spark/applications/" + id, report, Response.class);
   }

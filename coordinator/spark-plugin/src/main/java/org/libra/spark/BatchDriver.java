@@ -57,8 +57,7 @@ public final class BatchDriver {
   private static final String PARENT = "SPARK_LIBRA_PARENT";
 
   /**
-   * The name of this jar in the program's working directory. Coordinators of all versions put this
-   * name into the program's command, so it stays.
+   * The file name of the plug-in's jar in the program's working directory. Do not change it: coordinators put it on the spark-submit command line.
    */
   private static final String PLUGIN = "libra-spark-pools.jar";
 
@@ -66,8 +65,7 @@ public final class BatchDriver {
   private static final String JAVA_OPTIONS = "SPARK_SUBMIT_OPTS";
 
   /**
-   * A driver that is not admitted yet ends if no coordinator answers for this long. Libra then
-   * launches another one.
+   * How long a new driver waits for permission to run the batch. If no coordinator answers in time, the driver exits and Libra launches another one.
    */
   private static final long ADMISSION_WITHIN_MS = TimeUnit.MINUTES.toMillis(10);
 
@@ -75,8 +73,7 @@ public final class BatchDriver {
   private static final long REPORT_WITHIN_MS = TimeUnit.DAYS.toMillis(7);
 
   /**
-   * How long the driver tries to copy the log to all its nodes before it reports the program's end.
-   * After that, one node is enough, and Libra makes the other copies itself.
+   * How long the driver tries to replicate the log to all assigned coordinators before it reports the program's end. After that, one replica is enough.
    */
   private static final long COPY_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
 
@@ -127,7 +124,8 @@ public final class BatchDriver {
         new BatchDriver(args[0], List.of(args[1].split(",")), isReplacement ? args[2] : null);
     driver.program = BatchProgram.startedByEarlierDriver(driver.folder);
     driver.inBackground("libra-parent", driver::endWithParent);
-    // The killed driver may have been admitted. Then nobody else can report the end of its program.
+    // A replacement driver waits longer: its predecessor may have started the program, and no other
+    // process can report the result.
     long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
     Response admission = driver.untilAnswered(driver.report("starting"), withinMs);
     if (admission == null) {
@@ -174,7 +172,7 @@ public final class BatchDriver {
     while (isWanted && Clock.now() - since < REPORT_WITHIN_MS) {
       boolean isCopied = log.lengthToStore() == 0 || log.send();
       if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
-        // The answer to this report names the nodes that can take the log now.
+        // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
         if (answer != null && answer.wanted()) {
           log.updateFrom(answer);
@@ -267,8 +265,8 @@ public final class BatchDriver {
         }
         return;
       } catch (IOException error) {
-        // Failures do not count while all coordinators are away: the admission is final, so nobody
-        // else can run the batch.
+        // Do not count failures while no coordinator is reachable. Giving up would fail the batch,
+        // because no other driver may run it.
         boolean isLibraUp = send(report("running")) != null;
         if (isLibraUp && ++failures == MAX_DOWNLOADS) {
           throw new IOException(
@@ -292,8 +290,11 @@ public final class BatchDriver {
   }
 
   /**
-   * How the program has ended. The exit code is null if nobody has seen the end, and the error is
-   * null after a success.
+   * The result of the program.
+   *
+   * @param exitCode null if the process vanished without an exit code
+   *
+   * @param error the error lines; null after a success
    */
   private record Outcome(Integer exitCode, List<String> error) {}
 
@@ -310,7 +311,7 @@ public final class BatchDriver {
   /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */
   private void reportUntilEnd() {
     while (!hasEnded) {
-      // The coordinator delays its answer by up to two seconds, so this loop does not spin.
+      // The report is a long poll of up to two seconds, so this loop does not spin.
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
       log.updateFrom(answer);
       if (answer.stop() || !answer.wanted()) {
@@ -352,8 +353,7 @@ public final class BatchDriver {
   }
 
   /**
-   * Stops the program because the cluster manager ends this process. If there is no time left to
-   * report that, the next driver reports it.
+   * The shutdown hook: stops the program, and waits until its end is reported. If the JVM is killed first, a replacement driver reports the end.
    */
   private void stopOnSignal() {
     if (isDone.getCount() == 0) {

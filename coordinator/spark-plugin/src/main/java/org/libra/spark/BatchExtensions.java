@@ -33,8 +33,8 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
         .foreach(
             context -> {
               String user = context.conf().get(USER, null);
-              // These rules must come first, because a later rule replaces current_user() by its
-              // value.
+              // Register UserInThread first: it must set the user before a later rule evaluates
+              // current_user().
               extensions.injectHintResolutionRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(
@@ -63,7 +63,9 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     }
   }
 
-  /** Notes the tables that a plan reads and changes, for the history. */
+  /**
+   * Records the tables that a plan reads and writes, for Libra's query history.
+   */
   private static final class UsedTables extends Rule<LogicalPlan> {
     private final SparkSession session;
 

@@ -11,9 +11,7 @@ import org.libra.spark.launch.BatchListener;
 import org.libra.spark.launch.ExecutorOutput;
 
 /**
- * Libra's part inside the program of a batch. Spark loads it because {@code
- * spark.plugins.defaultList} names it. So a program can set its own extensions, listeners and
- * plug-ins without replacing it.
+ * The Spark plug-in that runs inside the user's batch program. It is listed in {@code spark.plugins.defaultList}, so the program's own {@code spark.plugins} setting cannot remove it.
  */
 public final class BatchPlugin implements SparkPlugin {
   private static final String EXTENSIONS = "spark.sql.extensions";
@@ -50,7 +48,7 @@ public final class BatchPlugin implements SparkPlugin {
     return new ExecutorPlugin() {
       @Override
       public void init(PluginContext plugin, Map<String, String> settings) {
-        // In local mode, the executor writes into the log of the program by itself.
+        // In local mode the executor runs in the driver's JVM, so its output is already in the log.
         if (!plugin.executorID().equals("driver")) {
           new ExecutorOutput(plugin).install();
         }

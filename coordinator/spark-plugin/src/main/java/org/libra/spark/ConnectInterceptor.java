@@ -61,7 +61,9 @@ final class ConnectInterceptor implements ServerInterceptor {
   private static final Metadata.Key<String> CANCEL_JOBS =
       Metadata.Key.of(Protocol.CANCEL_JOBS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
-  /** The revision of {@link PushedState} that a statement relies on. */
+  /**
+   * The header with the minimum revision of pools and grants that a statement needs. See {@link PushedState}.
+   */
   private static final Metadata.Key<String> REVISION =
       Metadata.Key.of(Protocol.REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
@@ -70,7 +72,9 @@ final class ConnectInterceptor implements ServerInterceptor {
   private static final String POOL = "spark.scheduler.pool";
   private static final String GROUP = Driver.JOB_GROUP_PROPERTY;
 
-  /** The local properties that Spark 4 sets for its own jobs. Libra has the same list. */
+  /**
+   * The local properties that Spark 4 sets for its own jobs. The coordinator's Rust code has a copy of this list.
+   */
   private static final List<String> JOB_PROPERTIES =
       List.of(
           POOL,
@@ -141,7 +145,8 @@ final class ConnectInterceptor implements ServerInterceptor {
         } else if (cancelJobs && message instanceof InterruptRequest) {
           InterruptRequest request = (InterruptRequest) message;
           cancel(request.getOperationId());
-          // Spark gets an id that no operation has, so it interrupts no thread.
+          // Replace the operation id by a dummy, so that Spark does not also interrupt the
+          // operation's thread.
           message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
         }
         if (SessionStates.recordOrRefuse(message)) {
@@ -191,7 +196,9 @@ final class ConnectInterceptor implements ServerInterceptor {
     return context.isDefined() && PushedState.isBehind(revision, context.get());
   }
 
-  /** Cancels the jobs of an operation, and those that it has not started yet. */
+  /**
+   * Cancels the running and future Spark jobs of an operation, and its wait for a table lock.
+   */
   private static void cancel(String operation) {
     LockedCommand.cancel(operation);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
@@ -209,7 +216,11 @@ final class ConnectInterceptor implements ServerInterceptor {
     }
   }
 
-  /** Sets the pool and the job group of this thread, while it handles a call; null removes them. */
+  /**
+   * Sets the scheduler pool and the job group of this thread. Null removes them.
+   *
+   * @param isCall true at the start of a gRPC call, to record the start time; false at its end
+   */
   private static void set(String pool, String group, boolean isCall) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
@@ -227,8 +238,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   }
 
   /**
-   * Removes the keys from the server's own settings ({@code --conf}, {@code spark-defaults.conf}):
-   * every new session, and every {@code RESET}, begins with a copy of these.
+   * Removes {@link #JOB_PROPERTIES} from the server's SparkConf. Otherwise each new session, and each {@code RESET}, would copy them from there.
    */
   private static void forget(SparkConf conf) {
     for (String key : JOB_PROPERTIES) {

@@ -68,7 +68,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private final String table;
   private final boolean replacesPartitions;
 
-  /** The folders that an OVERWRITE replaces. */
+  /**
+   * The folders whose old files an OVERWRITE deletes at commit time.
+   */
   private final transient List<Path> replaced = new ArrayList<>();
 
   /**
@@ -77,10 +79,14 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private transient FileOutputCommitter committer;
 
-  /** The lock between servers. Null, except during the commit. */
+  /**
+   * The commit lock that is shared with other Spark servers. Null outside of a commit.
+   */
   private transient FileSystemLock lock;
 
-  /** Called by Spark for each job. */
+  /**
+   * Spark calls this constructor by reflection for each write job.
+   */
   public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
     super(jobId, path, dynamicPartitionOverwrite);
     this.jobId = jobId;
@@ -102,7 +108,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
-    // Spark deletes a link, and not the files that it points to.
+    // For a symbolic link, keep Spark's behaviour: delete the link now, and leave its target alone.
     boolean isLink =
         "file".equals(fs.getUri().getScheme())
             && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
@@ -117,8 +123,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
     if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
-      // This committer may write directly into the table, or commit files of a dead job. So the old
-      // files are deleted now, as in plain Spark.
+      // Deleting at commit time is unsafe with an unknown committer, which may write directly into
+      // the table. So delete the old files now, as plain Spark does.
       for (Path folder : replaced) {
         beforeStep();
         TableVersions.change(
@@ -128,11 +134,12 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
       return found;
     }
-    // Committers read these settings when they are made, on the executors too.
+    // Give the job its own _temporary/N folder, and keep Hadoop from deleting those of other jobs.
+    // Executors read these settings too.
     conf.setInt(FOLDER_NUMBER, JobFolder.number(jobId));
     conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, true);
-    // With version 2 each task moves its files into the table, where an OVERWRITE would delete them
-    // with the old ones.
+    // Force commit algorithm 1. With algorithm 2, tasks publish their files early, and an OVERWRITE
+    // would delete them with the old files.
     conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
     committer = (FileOutputCommitter) super.setupCommitter(context);
     // Create the folder here, with retries. Hadoop's committer would fail if another job removed
@@ -165,8 +172,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
-      // Keep the job's folder until the catalog has the table. If the server dies earlier, the
-      // folder marks the files as leftovers.
+      // CREATE TABLE AS: keep the job's folder until the table is in the catalog. If the server
+      // dies before that, the folder tells a retry that it may delete the files.
       command.atEnd(() -> removeFolders(job));
     } else {
       removeFolders(job);
@@ -174,8 +181,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Waits for the commits of other Spark servers. They can write the same folder without sharing a
-   * catalog.
+   * Takes the commit lock in the table's folder. It also excludes Spark servers that write to this folder through another catalog.
    */
   private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
     try {
@@ -244,7 +250,11 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return folders;
   }
 
-  /** Fails if this commit or its statement has lost a lock. */
+  /**
+   * Throws if this commit or its statement has lost a lock.
+   *
+   * @param consequence the start of the error message
+   */
   private void checkLocks(String consequence) {
     try {
       if (lock != null) {
@@ -318,8 +328,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   @Override
   public void abortJob(JobContext job) {
     if (committer == null) {
-      // The tasks of this committer may already have published files, so the table gets a new
-      // version.
+      // Tasks of an unknown committer may already have published files. Give the table a new
+      // version, so that readers list its files again.
       TableVersions.change(
           Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
     } else {
@@ -344,8 +354,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       folder(job).remove();
       files(job).delete(stagingDir(), true);
       if (replacesPartitions) {
-        // The job's folder was inside the staging folder, but its lock was in the table's
-        // _temporary folder.
+        // A dynamic partition overwrite uses the table's _temporary folder only for its lock.
+        // Remove that folder if it is empty now.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.PARENT_NAME));
       }
     } catch (IOException error) {

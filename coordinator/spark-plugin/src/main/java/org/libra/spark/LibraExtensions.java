@@ -26,8 +26,7 @@ import scala.Option;
 import scala.runtime.BoxedUnit;
 
 /**
- * Installs in Spark what a server with several users needs: rules for their plans, and settings
- * that no session can change.
+ * Installs the plug-in's analyzer rules, listeners and static settings in Spark.
  */
 final class LibraExtensions {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
@@ -57,7 +56,7 @@ final class LibraExtensions {
     Option<SparkSession> first = SparkSession.getDefaultSession();
     if (first.isDefined() && first.get().extensions() != last) {
       installForServer(first.get().extensions(), first.get().sparkContext());
-      // This is set last, so that a failed installation is tried again.
+      // Mark the installation as done only now, so that the next call retries after a failure.
       last = first.get().extensions();
     }
     return first.isDefined();
@@ -96,9 +95,7 @@ final class LibraExtensions {
   }
 
   /**
-   * Older coordinators look for {@link PoolInterceptor} in the settings of a session. Without that
-   * name they would take this server for one without the plug-in. Spark has already read the
-   * setting.
+   * Puts the old class name {@link PoolInterceptor} into the interceptor setting, because older coordinators detect the plug-in by that name. Spark has already loaded its interceptors, so it is not affected.
    */
   private static void showEarlierName(SparkConf conf) {
     if (conf.contains(INTERCEPTORS)) {
@@ -126,12 +123,12 @@ final class LibraExtensions {
   }
 
   /**
-   * Installs the rules that let a program see the writes of others, and keep it from harming them.
+   * Installs the rules for concurrent use of tables: table locks, and refreshes of cached metadata and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
-    // This rule comes before the following ones, because it may delay them until the statement has
-    // its locks.
+    // TableLockRule must come first: it wraps the command, so the rules below see the command only
+    // after its locks are taken.
     extensions.injectPlanNormalizationRule(session -> new TableLockRule((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());

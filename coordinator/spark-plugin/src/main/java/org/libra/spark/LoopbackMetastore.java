@@ -6,12 +6,9 @@ import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkClasses;
 
 /**
- * Runs Hive's metastore so that only programs of this machine reach it. {@code libra dev} starts
- * it, with the arguments of the metastore itself.
+ * Runs a Hive metastore that listens only on 127.0.0.1. {@code libra dev} starts it with the metastore's usual arguments.
  *
- * <p>The metastore in Spark's jars has no login, and no setting for its address: it always listens
- * on the address that means "all". So this program first makes 127.0.0.1 that address, for its own
- * process. It needs {@code --add-opens=java.base/java.net=ALL-UNNAMED}.
+ * <p>The metastore in Spark's jars has no authentication, and always binds to 0.0.0.0. So this class first redirects that wildcard address to 127.0.0.1. It needs {@code --add-opens=java.base/java.net=ALL-UNNAMED}.
  */
 public final class LoopbackMetastore {
 

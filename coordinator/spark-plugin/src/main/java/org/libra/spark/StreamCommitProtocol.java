@@ -8,14 +8,18 @@ import org.apache.spark.sql.execution.streaming.ManifestFileCommitProtocol;
 import org.libra.spark.tables.TableVersions;
 import scala.collection.immutable.Seq;
 
-/** Tells all servers when a streaming query has written files. */
+/**
+ * The commit protocol for streaming file sinks. Each commit gives the table a new version, so that all servers refresh their cached file lists.
+ */
 public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
   private static final long serialVersionUID = 1;
 
   private final String jobId;
   private final String table;
 
-  /** Called by Spark for each batch. */
+  /**
+   * Spark calls this constructor by reflection for each micro-batch.
+   */
   public StreamCommitProtocol(String jobId, String path) {
     super(jobId, path);
     this.jobId = jobId;

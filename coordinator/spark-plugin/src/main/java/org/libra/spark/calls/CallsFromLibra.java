@@ -66,7 +66,8 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       ConfigResponse.Builder response = ConfigResponse.newBuilder();
       ConfigRequest.Operation operation = ((ConfigRequest) request).getOperation();
       if (operation.hasGetOption() && operation.getGetOption().getKeysCount() == 0) {
-        // Every coordinator gets this answer, so that it can say which versions differ.
+        // Answer the handshake whatever the coordinator's protocol version, so that the coordinator
+        // can report a mismatch.
         Hello hello = new Hello(Protocol.VERSION, SparkVersion.running(), Protocol.FEATURES);
         response.addPairs(pair("", Json.write(hello)));
       } else if (!version.equals(String.valueOf(Protocol.VERSION))) {

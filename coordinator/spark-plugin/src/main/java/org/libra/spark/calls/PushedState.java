@@ -12,10 +12,11 @@ import org.libra.spark.protocol.StateUpdate;
  */
 public final class PushedState {
   /**
-   * The position of a change in Libra's registry.
+   * A position in the coordinators' Raft log. Revisions are ordered by clock, then by index.
    *
-   * @param clock the registry's time, in milliseconds since the Unix epoch
-   * @param index the index in the registry's log
+   * @param clock the time of the change, in milliseconds since the Unix epoch
+   *
+   * @param index the index of the log entry
    */
   private record Revision(long clock, long index) {
     static final Revision NONE = new Revision(0, 0);
@@ -38,13 +39,15 @@ public final class PushedState {
 
   private static volatile Revision revision = Revision.NONE;
 
-  /** The SparkContext that has the pools of this revision. */
+  /**
+   * The SparkContext in which the pools were last installed.
+   */
   private static volatile SparkContext context;
 
   private PushedState() {}
 
   /**
-   * Returns whether this server lacks the named revision, or has a new SparkContext without pools.
+   * Returns true if Libra must push its state again: this server's revision is older than the required one, or the SparkContext was replaced.
    */
   public static boolean isBehind(String named, SparkContext present) {
     return context != present || revision.isBefore(Revision.parse(named));

@@ -30,7 +30,9 @@ final class SchedulerPools {
     }
   }
 
-  /** Spark's pools cannot be changed. So a new one takes over the jobs of the old one. */
+  /**
+   * Adds a pool, or replaces the pool of the same name and moves its jobs over. Spark has no way to change the weight of an existing pool.
+   */
   private static void replace(Pool root, Pool pool) {
     Schedulable old = root.schedulableNameToSchedulable().get(pool.name());
     if (old != null) {

@@ -11,8 +11,7 @@ import scala.Option;
  */
 public final class Driver {
   /**
-   * The local property that holds the id of a thread's operation. A new thread inherits it from its
-   * parent.
+   * The local property with Spark's job group. The plug-in sets it to the id of the Spark Connect operation. Child threads inherit it.
    */
   public static final String JOB_GROUP_PROPERTY = "spark.jobGroup.id";
 
@@ -38,9 +37,7 @@ public final class Driver {
   private Driver() {}
 
   /**
-   * Returns whether the SparkContext has stopped. The process and its port can outlive it, for
-   * example when memory ran out. No statement succeeds then, and Spark Connect answers with errors
-   * that say nothing.
+   * Returns whether the SparkContext has stopped. The server can keep accepting calls after that, for example after an OutOfMemoryError, but each statement fails with an unhelpful error.
    */
   public static boolean hasStopped() {
     if (last == null || last.isStopped()) {
@@ -50,16 +47,16 @@ public final class Driver {
     return last != null && last.isStopped();
   }
 
-  /** Returns the operation that this thread works for; empty if there is none. */
+  /**
+   * Returns the id of this thread's Spark Connect operation, or "" if there is none.
+   */
   public static String operationId() {
     String group = localProperty(JOB_GROUP_PROPERTY);
     return group == null ? "" : group;
   }
 
   /**
-   * Returns the operation's id if this thread works for a single request of a client. Returns an
-   * empty text in a streaming query and in a batch, because they use one job group for many
-   * statements.
+   * Returns the operation id, or "" in streaming queries and batches, where many statements share one id.
    */
   public static String requestId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null

@@ -45,7 +45,9 @@ public final class Errors {
     return unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
   }
 
-  /** Ends a call that Spark has not seen. The client gets the error as if Spark had thrown it. */
+  /**
+   * Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException.
+   */
   public static void closeCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
     ErrorInfo info =

@@ -8,8 +8,7 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.runtime.AbstractPartialFunction;
 
 /**
- * A function that Spark applies to each node of a plan. It returns the node itself to leave it as
- * it is.
+ * Adapts a Java lambda to the Scala PartialFunction that Spark's tree transformations take. The lambda returns its argument to leave a node unchanged.
  */
 public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
   private final UnaryOperator<T> rewrite;

@@ -5,13 +5,14 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * Creates maps that keep only their newest entries. Every statement uses such maps, and Guava's
- * caches would be much slower.
+ * Creates bounded maps that evict their oldest entry. They are on the path of every statement, where Guava's caches are too slow.
  */
 public final class RecentEntries {
   private RecentEntries() {}
 
-  /** Returns an empty map, which several threads can use. */
+  /**
+   * Returns an empty, thread-safe map with at most {@code maxSize} entries.
+   */
   public static <K, V> Map<K, V> upTo(int maxSize) {
     return Collections.synchronizedMap(
         new LinkedHashMap<K, V>() {

@@ -8,11 +8,12 @@ import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 
 /**
- * Reads the stack of this thread to tell what Spark does at the moment. Spark has no hooks for
- * these cases.
+ * Inspects the current thread's stack to find out which Spark code has called a rule. Spark has no API for that.
  */
 public final class CallStack {
-  /** A method of Spark. A test finds each constant of this type in Spark. */
+  /**
+   * A Spark method to look for on the stack. A unit test checks that each such method exists.
+   */
   record Frame(Class<?> type, String method) {
     private boolean isOnStack() {
       return has(type.getName()::equals, (name, called) -> called.equals(method));
@@ -52,9 +53,9 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether Spark runs a command or a procedure, or a catalog refreshes a table.
+   * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code refreshTable}.
    *
-   * @param commands accepts the names of the commands that count, without their packages
+   * @param commands selects the commands to look for, by simple class name
    */
   public static boolean isInCommand(Predicate<String> commands) {
     Predicate<String> isCommand =

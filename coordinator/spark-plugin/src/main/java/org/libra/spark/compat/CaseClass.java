@@ -10,7 +10,9 @@ import java.util.List;
 import java.util.Map;
 import scala.Product;
 
-/** Creates instances of Spark's case classes. Later versions of Spark add fields to them. */
+/**
+ * Creates and copies Spark's case classes by reflection, because their constructors differ between Spark versions.
+ */
 public final class CaseClass {
   private CaseClass() {}
 
@@ -31,7 +33,8 @@ public final class CaseClass {
         Arrays.stream(type.getConstructors())
             .max(Comparator.comparingInt(Constructor::getParameterCount))
             .orElseThrow();
-    // The parameters of the constructor are the first final fields.
+    // Scala declares one final field for each constructor parameter, in order, before all other
+    // fields.
     List<String> names =
         Arrays.stream(type.getDeclaredFields())
             .filter(

@@ -3,8 +3,7 @@ package org.libra.spark.compat;
 import java.util.Set;
 
 /**
- * Messages of Spark Connect that the plug-in knows by their full names. A test finds each one in
- * Spark.
+ * Full protobuf names of the Spark Connect messages that need special rights. A unit test checks that each one exists in Spark.
  */
 public final class ConnectMessages {
   /**
@@ -20,7 +19,9 @@ public final class ConnectMessages {
           "spark.connect.ScalarScalaUDF",
           "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
 
-  /** Messages that read or replace the folder in their field {@code path}. */
+  /**
+   * ML commands that load or save a model in the folder given by their {@code path} field.
+   */
   public static final Set<String> MODEL_FILES =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 

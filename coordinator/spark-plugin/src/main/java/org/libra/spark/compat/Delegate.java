@@ -13,7 +13,9 @@ import java.util.Set;
  */
 public final class Delegate {
   public interface Handler {
-    /** Answers a call, or passes it on with {@code other}. */
+    /**
+     * Handles a method call on the proxy. Run {@code original} to forward the call to the wrapped object.
+     */
     Object handle(Method method, Object[] arguments, Call other) throws Throwable;
   }
 
@@ -24,8 +26,7 @@ public final class Delegate {
   private Delegate() {}
 
   /**
-   * Returns a proxy that implements all public interfaces of {@code other}, and sends each call to
-   * the handler.
+   * Returns a proxy that implements all public interfaces of {@code target}, and sends each call to the handler.
    */
   @SuppressWarnings("unchecked")
   public static <T> T of(T other, Handler handler) {
@@ -39,14 +40,17 @@ public final class Delegate {
     }
     return (T)
         Proxy.newProxyInstance(
-            // Use the loader of the other object, because its jar may be invisible to this class.
+            // Use the target's class loader: the plug-in's loader may not see the target's
+            // interfaces.
             other.getClass().getClassLoader(),
             interfaces.toArray(Class<?>[]::new),
             (proxy, method, arguments) ->
                 handler.handle(method, arguments, () -> call(other, method, arguments)));
   }
 
-  /** Returns whether this object is a dynamic proxy, as those of {@link #of} are. */
+  /**
+   * Returns whether the object is a JDK dynamic proxy, such as one created by {@link #of}.
+   */
   public static boolean isProxy(Object object) {
     return Proxy.isProxyClass(object.getClass());
   }

@@ -4,11 +4,15 @@ import java.lang.reflect.Field;
 import java.net.InetAddress;
 import java.util.Map;
 
-/** Changes private state of the JDK. The JVM must open the package that each method names. */
+/**
+ * Changes private state of the JDK by reflection. Each method needs an {@code --add-opens} option.
+ */
 public final class JdkInternals {
   private JdkInternals() {}
 
-  /** Adds a variable to what {@link System#getenv} returns. Needs {@code java.base/java.util}. */
+  /**
+   * Adds a variable to what {@link System#getenv} returns. Needs {@code --add-opens} for {@code java.base/java.util}.
+   */
   @SuppressWarnings("unchecked")
   public static void setEnvironmentVariable(String name, String value)
       throws ReflectiveOperationException {
@@ -17,7 +21,7 @@ public final class JdkInternals {
   }
 
   /**
-   * Lets sockets that ask for all addresses listen on this one. Needs {@code java.base/java.net}.
+   * Makes sockets that bind to 0.0.0.0 bind to this address instead. Needs {@code --add-opens} for {@code java.base/java.net}.
    */
   public static void setWildcardAddress(InetAddress address) throws ReflectiveOperationException {
     Object addresses = field(InetAddress.class, "impl").get(null);

@@ -16,8 +16,7 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Uses private fields and methods of Spark, where it has no public ones. A test finds each one in
- * Spark.
+ * Accesses private fields and methods of Spark by reflection. A unit test checks that each one exists.
  */
 public final class PrivateMembers {
   private PrivateMembers() {}
@@ -52,8 +51,7 @@ public final class PrivateMembers {
   }
 
   /**
-   * Registers a client's function in the planner's session. The public way needs an operation of a
-   * client.
+   * Registers a client's UDF in the planner's session. Spark's public API can do that only during a client's request.
    */
   public static void registerFunction(
       SparkConnectPlanner planner, CommonInlineUserDefinedFunction function)

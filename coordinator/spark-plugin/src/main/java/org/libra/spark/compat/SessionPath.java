@@ -9,10 +9,9 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * The schemas in which a session looks for names, after {@code SET PATH}. Each entry is the name of
- * a schema in parts. An empty one stands for the current schema.
+ * Reads and sets a session's SQL search path ({@code SET PATH}). Each entry is a multi-part schema name. An empty entry means the current schema.
  *
- * <p>Methods and classes are found by their names, because Spark 4.1 has no path.
+ * <p>This class uses reflection, because Spark 4.1 has no search path.
  */
 public final class SessionPath {
   static final String ENTRY = CatalogManager.class.getName() + "$LiteralPathEntry";

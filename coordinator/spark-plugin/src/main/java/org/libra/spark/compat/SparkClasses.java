@@ -11,7 +11,9 @@ import java.util.Set;
  * no package, unless the comment says so.
  */
 public final class SparkClasses {
-  /** Commands that create a table, unless their mode lets them add rows to one that exists. */
+  /**
+   * Commands that create a table. In append mode they may write to an existing one instead.
+   */
   public static final Set<String> CREATE_TABLE =
       Set.of(
           "CreateDataSourceTableAsSelectCommand",
@@ -20,11 +22,15 @@ public final class SparkClasses {
           "CreateTableCommand",
           "SaveAsV1TableCommand");
 
-  /** Other commands that need an exclusive lock on their table. */
+  /**
+   * Commands that rename, drop or truncate a table. They need an exclusive lock on it.
+   */
   public static final Set<String> EXCLUSIVE_TABLE_CHANGES =
       Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
 
-  /** Commands that change a table, and can run beside INSERTs and each other. */
+  /**
+   * Commands that change a table under a shared lock, so they can run concurrently with INSERTs and with each other.
+   */
   public static final Set<String> SHARED_TABLE_CHANGES =
       Set.of(
           "AlterTableAddColumnsCommand",
@@ -45,7 +51,9 @@ public final class SparkClasses {
    */
   public static final String HIVE_INSERT = "InsertIntoHiveTable";
 
-  /** Hive's writer for folders. It works like {@link #HIVE_INSERT}. */
+  /**
+   * The command for INSERT OVERWRITE DIRECTORY in Hive format. It also moves its files itself.
+   */
   public static final String HIVE_INSERT_DIRECTORY = "InsertIntoHiveDirCommand";
 
   /** Nodes and expressions that run code of a user. */
@@ -76,7 +84,9 @@ public final class SparkClasses {
           "TypedFilter",
           "UnresolvedPolymorphicPythonUDTF");
 
-  /** Sources and sinks that hold no data of any user. */
+  /**
+   * Built-in sources and sinks that touch no stored data, and so need no rights.
+   */
   public static final Set<String> SOURCES_WITHOUT_DATA =
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
@@ -89,7 +99,9 @@ public final class SparkClasses {
   public static final Set<String> CREATE_FUNCTION_FROM_JAR =
       Set.of("CreateFunction", "CreateFunctionCommand");
 
-  /** The start of the names of all nodes that read a stream. */
+  /**
+   * The class name prefix of all plan nodes that read a stream.
+   */
   public static final String STREAM_SOURCE_PREFIX = "Streaming";
 
   /** Errors with which a catalog says that a table or its schema does not exist. */
@@ -97,8 +109,7 @@ public final class SparkClasses {
       Set.of("NoSuchDatabaseException", "NoSuchNamespaceException", "NoSuchTableException");
 
   /**
-   * Nodes that name each column that they use. A new column of a table below them does not change
-   * them.
+   * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does not change what they compute.
    */
   public static final Set<String> NODES_WITH_NAMED_COLUMNS =
       Set.of(
@@ -121,7 +132,9 @@ public final class SparkClasses {
 
   static final String SCRIPT = "CompoundBody";
 
-  /** Versions of Spark have different nodes for EXECUTE IMMEDIATE. All their names contain this. */
+  /**
+   * A substring of the class name of the EXECUTE IMMEDIATE node. The full name differs between Spark versions.
+   */
   static final String EXECUTE_IMMEDIATE_PART = "ExecuteImmediate";
 
   static final String HIVE_FUNCTION = "HiveFunctionWrapper";
@@ -136,7 +149,9 @@ public final class SparkClasses {
     return node.equals(SCRIPT) || node.contains(EXECUTE_IMMEDIATE_PART);
   }
 
-  /** Returns whether objects of this class only describe a plan, and hold no state of a process. */
+  /**
+   * Returns whether instances of this class are pure plan data, without process-specific state, so that their fields can be hashed.
+   */
   public static boolean isPartOfPlans(Class<?> type) {
     String name = type.getName();
     return name.startsWith("scala.Tuple")

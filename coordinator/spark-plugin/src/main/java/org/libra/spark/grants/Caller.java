@@ -15,12 +15,15 @@ import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 
 /**
- * The user for whom a thread works.
+ * The user on whose behalf a thread runs.
  *
- * @param principals the names under which the user gets rights: the user, each group, and everyone
+ * @param principals the grantees whose grants apply: the user, each of the user's groups, and everyone
+ *
  * @param isAdmin whether the user may do everything
- * @param isReader whether the user's token allows only to read tables
- * @param runsAgain whether the statement may have run before, on a server that was lost
+ *
+ * @param isReader whether the user's token is read-only
+ *
+ * @param runsAgain whether the statement is a retry after the loss of a Spark server
  */
 public record Caller(
     String name, List<String> principals, boolean isAdmin, boolean isReader, boolean runsAgain) {
@@ -43,12 +46,13 @@ public record Caller(
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
 
   /**
-   * The caller that restores sessions. It has all rights, because the restored objects are checked
-   * whenever a user uses them.
+   * The internal administrator that restores sessions after a failover. This is safe, because rights are checked again whenever a user queries a restored object.
    */
   public static final Caller SESSION_RESTORER = new Caller("", List.of(""), true, false, false);
 
-  /** The caller of requests that do not come from Libra. */
+  /**
+   * The anonymous caller, for requests that bypass Libra's coordinators.
+   */
   public static final Caller NOBODY = of("", CallerInfo.PLAIN_USER);
 
   /** Returns the caller with this name, and with these groups and this role. */

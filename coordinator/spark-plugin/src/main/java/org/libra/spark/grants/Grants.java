@@ -35,7 +35,9 @@ public final class Grants {
   /** The rights on each object, by principal. */
   private final Map<List<String>, Map<String, Set<Right>>> byObject = new HashMap<>();
 
-  /** Users with the groups and the role of their last login. */
+  /**
+   * The known users by name, each with the groups and the role from their last login.
+   */
   private final Map<String, Caller> users = new HashMap<>();
 
   private Grants(StateUpdate.Rights state) {
@@ -100,8 +102,7 @@ public final class Grants {
   }
 
   /**
-   * Returns a user with the groups and the role of their last login. This is for absent users, such
-   * as the owner of a view.
+   * Looks up a user other than the caller, such as a view's owner. Groups and role are those from the user's last login.
    */
   public Caller user(String name) {
     Caller known = users.get(name);

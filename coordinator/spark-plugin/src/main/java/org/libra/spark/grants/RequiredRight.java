@@ -40,8 +40,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
   }
 
   /**
-   * Returns whether a grant can give this right. Otherwise the user needs another token, or must be
-   * an administrator.
+   * Returns whether a GRANT could give the caller this right. It cannot for administrator-only actions, anonymous callers, or writes with a read-only token.
    */
   public boolean isGrantable() {
     boolean isForAdministrators =

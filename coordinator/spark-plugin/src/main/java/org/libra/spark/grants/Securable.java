@@ -34,7 +34,9 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
 
-  /** The object of the right CODE, which is not limited to particular code. */
+  /**
+   * The placeholder object for {@link Right#CODE}, which applies to all user code.
+   */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns a catalog, schema or table. {@code owner} may be null. */
@@ -111,7 +113,9 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return coveringGrantKeys().get(0);
   }
 
-  /** Returns the name as SQL has it, or the path. Empty for {@code CODE}. */
+  /**
+   * Returns the qualified SQL name, or the path. Empty for {@code CODE}.
+   */
   public String fullName() {
     if (kind == Kind.PATH || kind == Kind.COMMAND) {
       return name.get(0);

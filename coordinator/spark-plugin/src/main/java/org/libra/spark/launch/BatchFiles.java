@@ -18,12 +18,9 @@ import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 
 /**
- * Puts the files and archives of a batch into the working folder of its program, as YARN does in
- * cluster mode. In client mode, {@code spark-submit} does not do that. And only on YARN it renames
- * a file such as {@code a.conf#b.conf}.
+ * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does in cluster mode. In client mode, {@code spark-submit} neither does that nor applies aliases such as {@code a.conf#b.conf}.
  *
- * <p>Downloads and archives need Spark's settings and memory. So {@link #main} handles them, in a
- * process of its own.
+ * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in a separate process.
  */
 public final class BatchFiles {
   private static final String FILES = "--files";
@@ -123,8 +120,7 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive away if it has the name of the folder into which it is unpacked. It stays if
-   * the program also needs it as a file.
+   * Moves an archive out of the working folder if its name collides with the folder to unpack it into. An archive that is also listed as a file or jar is not moved.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());
@@ -140,8 +136,7 @@ public final class BatchFiles {
   }
 
   /**
-   * Returns the arguments of {@code spark-submit}. Call this when all files are in place, because
-   * executors get the renamed copies.
+   * Returns the {@code spark-submit} arguments, with each aliased file replaced by its renamed copy. Call this after all files are in place.
    */
   public List<String> arguments() {
     List<String> files = new ArrayList<>();

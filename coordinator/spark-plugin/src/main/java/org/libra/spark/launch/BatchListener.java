@@ -24,9 +24,7 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Tells the {@code BatchDriver} about the Spark application of its program: id, web page, what its
- * tasks consume, and the tables that it uses. A program can start one SparkContext after another,
- * so all listeners share what they know.
+ * Runs in the batch program, and writes its application id, UI URL, resource usage and tables to a file for {@code BatchDriver}. The state is static, because a program can start several SparkContexts in turn.
  */
 public final class BatchListener extends SparkListener {
   /** The environment variable with the folder of the batch. */
@@ -52,7 +50,9 @@ public final class BatchListener extends SparkListener {
     coresPerTask = conf.getInt("spark.task.cpus", 1);
   }
 
-  /** What the listener knows about the program. It passes this to the driver in a file. */
+  /**
+   * The content of the file that the listener writes and {@code BatchDriver} reads.
+   */
   public record Progress(
       @MayBeAbsent String applicationId,
       @MayBeAbsent String uiUrl,

@@ -15,10 +15,9 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Copies the output of a batch to the nodes of Libra that keep it.
+ * Replicates the log of a batch to the coordinator nodes that store it.
  *
- * <p>Each copy is made from the file on this machine. So a node that comes later gets the whole log
- * too.
+ * <p>The source is always the local log file, so a node that is assigned later also gets the whole log.
  */
 public final class BatchLog {
   /** The prefix of the lines that Libra itself writes into a log. */
@@ -29,14 +28,12 @@ public final class BatchLog {
   private static final int CONFLICT = 409;
 
   /**
-   * How long data is sent to one node before the next node is served. So a slow node delays neither
-   * the others nor the reports.
+   * The time slice for sending to one node. It keeps a slow node from blocking the other nodes and the heartbeats.
    */
   private static final long TURN_MS = 5_000;
 
   /**
-   * How far the file may grow beyond the part that Libra stores. The driver looks for the reason of
-   * a failure at the file's end.
+   * How many bytes the local log may exceed Libra's size limit before it is truncated. The excess is kept because error messages are at the end.
    */
   private static final long MAX_REST = 16 << 20;
 
@@ -70,7 +67,9 @@ public final class BatchLog {
     this.coordinators = coordinators;
   }
 
-  /** Reads from a coordinator's answer which nodes store the log, and how much of it they store. */
+  /**
+   * Takes the list of log nodes and the log's size limit from a coordinator's answer.
+   */
   public void updateFrom(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
     answer.logNodes().forEach(node -> named.put(node.id(), node.url()));
@@ -80,7 +79,9 @@ public final class BatchLog {
     maxLength = answer.maxLogBytes();
   }
 
-  /** Returns the length of the part that Libra keeps. */
+  /**
+   * Returns how many bytes to replicate: the log's length, capped at Libra's size limit.
+   */
   public long lengthToStore() {
     return Math.min(file.toFile().length(), maxLength);
   }
@@ -125,7 +126,8 @@ public final class BatchLog {
         log.seek(offset);
         log.readFully(chunk, 0, length);
         Coordinators.Stored answer = coordinators.put(url + path + offset, chunk, length);
-        // With CONFLICT, the node lacks earlier bytes, and says where to continue.
+        // HTTP 409 means that the node lacks earlier bytes. The body gives the offset to resume
+        // from.
         if (answer.status() != 200 && answer.status() != CONFLICT) {
           throw new IOException("HTTP status " + answer.status());
         }
@@ -139,8 +141,7 @@ public final class BatchLog {
   }
 
   /**
-   * Keeps the file from filling the disk. The program appends to it all the time, so only its end
-   * can be cut off.
+   * Truncates the log to Libra's size limit once it is far above it, so that it cannot fill the disk.
    */
   public void truncateIfTooLong() {
     if (file.toFile().length() - maxLength > MAX_REST) {

@@ -34,8 +34,7 @@ public final class BatchProgram {
   private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
 
   /**
-   * The script that runs the program, whose command line is in the arguments. It must start no
-   * other process, because {@link #terminate} would kill that too.
+   * The wrapper script. It runs its arguments as a command, and writes its own pid and the exit code to files. It must start no helper process, because {@link #terminate} kills all its children.
    */
   private static final String SCRIPT =
       """
@@ -45,7 +44,7 @@ public final class BatchProgram {
       """;
 
   /**
-   * The names of all files in a batch's folder. The marker {@code started} must be deleted last.
+   * The files in a batch's folder, in the order of deletion. {@code started} is last, because it keeps a replacement driver from running the program again.
    */
   private static final List<String> FILES =
       List.of(
@@ -69,12 +68,13 @@ public final class BatchProgram {
   private static final long POLL_MS = 50;
 
   /**
-   * If the script's process has been gone for this long without an exit code, the exit code is
-   * lost.
+   * How long to wait for the exit code file after the wrapper script has exited.
    */
   private static final long EXIT_CODE_WITHIN_MS = 2_000;
 
-  /** On a busy machine, the script can take this long until it has written its process id. */
+  /**
+   * How long to wait for the wrapper script to write its pid file. A busy machine can be slow.
+   */
   private static final long PROCESS_ID_WITHIN_MS = 60_000;
 
   /** How long the program may take to end after SIGTERM. */
@@ -188,12 +188,16 @@ public final class BatchProgram {
     }
   }
 
-  /** Writes a line of Libra into the log. */
+  /**
+   * Appends a message to the batch's log, with the prefix {@code [Libra]}.
+   */
   public static void appendToLog(Path folder, String line) throws IOException {
     Files.writeString(logFile(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
   }
 
-  /** Gives a process the program's environment, without the driver's secret and input. */
+  /**
+   * Sets up a child process: adds the program's environment, removes the driver's secret, and redirects stdin from /dev/null.
+   */
   private static void isolate(
       ProcessBuilder builder, Path folder, Map<String, String> environment) {
     builder.redirectInput(new File("/dev/null"));
@@ -270,7 +274,7 @@ public final class BatchProgram {
       return;
     }
     LOG.info("ending {} processes of the batch", all.size());
-    // Spark does not pass the signal on to Python.
+    // Signal every process, because Spark does not forward SIGTERM to Python.
     all.forEach(ProcessHandle::destroy);
     long until = Clock.now() + END_WITHIN_MS;
     while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.now() < until) {
@@ -289,7 +293,7 @@ public final class BatchProgram {
       return List.of();
     }
     ProcessHandle script = process();
-    // After the script's end, another process may have its id.
+    // Once the script has exited, its pid may have been reused by an unrelated process.
     boolean isRunning = script != null && number("exit").isEmpty();
     Stream<ProcessHandle> descendants = isRunning ? script.descendants() : Stream.empty();
     Stream<ProcessHandle> byEnvironment =
@@ -318,7 +322,7 @@ public final class BatchProgram {
   /** Deletes the files of a program that has ended, and the folder if it is empty then. */
   public static void deleteFiles(Path folder) {
     FILES.forEach(name -> delete(folder.resolve(name)));
-    // This fails in a folder of Spark's worker, which has files of its own.
+    // Ignore a failure: if a Spark worker owns the folder, it still holds the worker's files.
     folder.toFile().delete();
   }
 

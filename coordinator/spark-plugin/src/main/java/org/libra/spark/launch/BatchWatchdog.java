@@ -16,9 +16,7 @@ public final class BatchWatchdog {
   private static final Logger LOG = LoggerFactory.getLogger(BatchWatchdog.class);
 
   /**
-   * Standard input is a pipe from the driver. A line means that the driver has done its work. If
-   * the pipe closes without a line, the driver was killed. The arguments are those of the new
-   * driver.
+   * The watchdog script. It blocks on a pipe from the driver. If it reads a line, the driver has finished normally. If it reads EOF, the driver was killed, and the script starts a new one.
    */
   private static final String SCRIPT =
       """

@@ -51,7 +51,9 @@ public final class Coordinators {
   private static final String SECRET_HEADER = "Libra-Secret";
   private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
 
-  /** A coordinator answers within a few seconds. */
+  /**
+   * The request timeout. It is longer than a coordinator's long poll.
+   */
   private static final Duration ANSWER_WITHIN = Duration.ofSeconds(10);
 
   /** How often the progress of a download is checked. */
@@ -158,7 +160,8 @@ public final class Coordinators {
    */
   private int fetch(String url, Path file, Duration maxSilence, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
-    // An abandoned download may still be writing. After this deletion, it cannot harm the new file.
+    // Delete the file first: an abandoned download may still be writing to it, and must not corrupt
+    // the new one.
     Files.deleteIfExists(file);
     BodyHandler<Path> toFile =
         head ->
@@ -188,7 +191,7 @@ public final class Coordinators {
     } catch (ExecutionException error) {
       throw new IOException(url + ": " + error.getCause(), error);
     } finally {
-      // This has no effect on a complete response.
+      // Abort the download if it is still running.
       response.cancel(true);
     }
   }
@@ -199,8 +202,7 @@ public final class Coordinators {
   }
 
   /**
-   * Replaces the list of coordinators, because nodes come and go. The first node in the list
-   * manages this driver.
+   * Replaces the coordinator addresses by those from an answer, because cluster membership changes. The coordinator that has answered always stays in the list.
    */
   private void follow(String answered, List<String> known) {
     List<String> next = new ArrayList<>(known);

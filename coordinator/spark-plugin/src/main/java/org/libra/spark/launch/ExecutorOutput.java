@@ -15,9 +15,7 @@ import org.apache.logging.log4j.core.layout.PatternLayout;
 import org.apache.spark.api.plugin.PluginContext;
 
 /**
- * Sends the output of an executor to the program of its batch, which writes it into the batch's
- * log: what tasks print, and the warnings and errors of Spark's own log. The files of the executor
- * still get everything.
+ * Forwards an executor's stdout, stderr and logged warnings to the Spark driver, which prints them into the batch's log. The executor's own log files still get everything.
  */
 public final class ExecutorOutput {
   /** The prefix of each line that an executor sends. */
@@ -70,7 +68,9 @@ public final class ExecutorOutput {
     }
   }
 
-  /** Passes bytes on, and sends each complete line. */
+  /**
+   * An output stream that writes through to another stream, and also sends each complete line to the driver.
+   */
   private final class Lines extends OutputStream {
     private final OutputStream next;
     private final ByteArrayOutputStream line = new ByteArrayOutputStream();

@@ -7,11 +7,13 @@ public final class ApplicationMessages {
   private ApplicationMessages() {}
 
   /**
-   * A driver's report. The factory methods show which fields each phase has.
+   * A status report from a driver to a coordinator. The factory methods show which fields each phase has.
    *
-   * @param driver the random id of the driver's process
+   * @param driverId the random id of the driver's process
+   *
    * @param secret proves that Libra has launched the driver
-   * @param token the token that the driver's Spark Connect server demands from clients
+   *
+   * @param token the token that clients need for the driver's Spark Connect server
    */
   public record Report(
       String driver,

@@ -8,14 +8,19 @@ public final class BatchMessages {
   private BatchMessages() {}
 
   /**
-   * A driver's report.
+   * A status report from a batch's driver to a coordinator.
    *
-   * @param driver the random id of the driver's process
+   * @param driverId the random id of the driver's process
+   *
    * @param phase {@code starting}, {@code running} or {@code ended}
-   * @param exitCode null until the program has ended, and if nobody has seen its end
-   * @param error the lines of the program's output that say why it has failed
+   *
+   * @param exitCode null while the program runs, or if it vanished without an exit code
+   *
+   * @param error the output lines that explain a failure
+   *
    * @param logLength how many bytes the program has written
-   * @param logCopies the ids of the nodes that have the whole log
+   *
+   * @param nodesWithFullLog the ids of the coordinators that have the whole log
    */
   public record Report(
       String driver,
@@ -43,10 +48,13 @@ public final class BatchMessages {
   /**
    * A coordinator's answer to a {@link Report}.
    *
-   * @param stop whether the driver must stop the program, and then report its end
-   * @param logNodes the nodes that store the log
-   * @param maxLogBytes how much of the log the nodes store
-   * @param submit set only in the answer that admits the driver
+   * @param mustStopProgram whether the driver must stop the program, and then report its end
+   *
+   * @param logNodes the coordinators that store the log
+   *
+   * @param maxLogBytes the size limit of the stored log
+   *
+   * @param submitCommand the program to run; set only in the answer that permits the start
    */
   public record Response(
       boolean wanted,

@@ -5,10 +5,13 @@ import java.util.List;
 /**
  * The groups and the role of the user who sends a request.
  *
- * @param groups those of the user's groups that have grants
+ * @param groups the user's groups, without those that have no grants
+ *
  * @param isAdmin whether the user may do everything
- * @param isReader whether the user's token only allows reading tables
- * @param runsAgain whether the statement may have run before, on a server that was lost
+ *
+ * @param isReader whether the user's token is read-only
+ *
+ * @param runsAgain whether the statement is a retry after the loss of a Spark server
  */
 public record CallerInfo(
     List<String> groups, boolean isAdmin, boolean isReader, @MayBeAbsent boolean runsAgain) {

@@ -6,8 +6,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The values of {@link SessionMessages.Entry}. Libra stores them without reading them. A plug-in of
- * another release may read them when the session moves.
+ * The JSON formats of session objects, as stored in {@link SessionMessages.Entry#value}. Coordinators treat them as opaque. Keep them compatible: a session can move to a server with another plug-in release.
  */
 public final class Definitions {
   private Definitions() {}
@@ -29,8 +28,8 @@ public final class Definitions {
    * A session variable.
    *
    * @param type the data type, in Spark's JSON format
-   * @param value a row with one column, in the format that Spark writes to disk, so that no digit
-   *     is lost
+   *
+   * @param value the bytes of a one-column UnsafeRow, which preserves the value exactly
    */
   public record Variable(
       String type,
@@ -48,22 +47,25 @@ public final class Definitions {
   /**
    * The request that created a view or a function. Either {@code sql} or {@code command} is set.
    *
-   * @param command a serialized command of Spark Connect
-   * @param fingerprint null if a repeated call always creates an equal object, or if the plug-in of
-   *     48bcabc recorded the call
+   * @param command a serialized Spark Connect command
+   *
+   * @param fingerprint verifies the object after a replay; null if no check is needed, or if an older plug-in recorded the request
    */
   public record RecordedCall(
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}
 
   /**
-   * Shows whether a repeated call has created an equal object. A function has only {@code
-   * className}, and a view has all other fields.
+   * Identifies a view or function, to verify that a replay on another server has created the same one. A function has only {@code className}; a view has all other fields.
    *
-   * @param spark the version of Spark that resolved the view
-   * @param plan a hash of the resolved plan
-   * @param outline a hash of the view's columns, and of the tables and views that it reads
-   * @param views the names of the temporary views that the plan reads
-   * @param seeds the seeds of the plan's random expressions
+   * @param sparkVersion the version of Spark that resolved the view
+   *
+   * @param planHash a hash of the resolved plan
+   *
+   * @param columnsAndSourcesHash a hash of the view's columns, and of the tables and views that it reads
+   *
+   * @param tempViewsRead the names of the temporary views that the plan reads
+   *
+   * @param randomSeeds the seeds of the plan's random expressions
    */
   public record Fingerprint(
       @MayBeAbsent String spark,
@@ -72,7 +74,9 @@ public final class Definitions {
       @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) List<String> views,
       @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) List<Long> seeds,
       @JsonProperty("class") @MayBeAbsent String className) {
-    /** Returns the fingerprint of a function that this class implements. */
+    /**
+     * Returns the fingerprint of a function, given the name of its implementing class.
+     */
     public static Fingerprint ofFunction(String className) {
       return new Fingerprint(null, null, null, List.of(), List.of(), className);
     }

@@ -19,7 +19,8 @@ public final class GrantMessages {
    * A GRANT or REVOKE statement that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
-   * @param users the names that the statement marks with the word {@code USER}
+   *
+   * @param explicitUsers the grantees that the statement marks with the keyword {@code USER}
    */
   public record Request(
       String id,
@@ -30,10 +31,11 @@ public final class GrantMessages {
       ObjectInfo object) {}
 
   /**
-   * Libra's answer to a {@link Request}. A coordinator of 48bcabc sends only the first two fields.
+   * Libra's answer to a {@link Request}. Older coordinators send only the first two fields.
    *
-   * @param error why the statement fails; empty if Libra has committed it
-   * @param isNotRevoked whether the error is that a REVOKE would not take the right away
+   * @param error why the statement failed; empty on success
+   *
+   * @param isNotRevoked true if the REVOKE failed because the right would remain
    */
   public record Answer(
       String id,

@@ -3,9 +3,10 @@ package org.libra.spark.protocol;
 import java.util.List;
 
 /**
- * The plug-in's answer to the first call of a coordinator.
+ * The plug-in's answer to a coordinator's handshake.
  *
- * @param protocol the protocol version that the plug-in speaks
- * @param features the optional calls that the plug-in answers
+ * @param protocolVersion the protocol version that the plug-in speaks
+ *
+ * @param features the optional calls that the plug-in supports
  */
 public record Hello(int protocol, String sparkVersion, List<String> features) {}

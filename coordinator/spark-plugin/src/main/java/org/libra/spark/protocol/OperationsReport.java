@@ -4,9 +4,10 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * What the operations of this server consume, and what they wait for.
+ * The resource usage and lock waits of this server's Spark Connect operations.
  *
- * @param next the number that the coordinator sends next time, to get only later changes
+ * @param nextCursor the coordinator sends this with its next poll, to get only newer changes
+ *
  * @param operations the operations by id
  */
 public record OperationsReport(long next, Map<String, Operation> operations) {

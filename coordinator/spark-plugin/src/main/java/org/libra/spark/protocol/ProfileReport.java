@@ -24,11 +24,15 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
       List<Long> inputs) {}
 
   /**
-   * A stage of a Spark job. The two tasks are null until a task has started.
+   * A stage of a Spark job.
    *
    * @param waitMs how long the stage waited for its first core
+   *
    * @param timeMs how long the stage has run since then
-   * @param typicalTask the task with the median duration
+   *
+   * @param longestTask null until a task has started
+   *
+   * @param typicalTask the task with the median duration; null until a task has started
    */
   public record Stage(
       int stageId,

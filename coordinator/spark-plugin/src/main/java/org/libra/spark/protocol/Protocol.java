@@ -7,7 +7,9 @@ import java.util.List;
  * proto/plugin} in Libra's repository describes each call, and has an example of each message.
  */
 public final class Protocol {
-  /** The version changes only if one side can no longer understand the other. */
+  /**
+   * The protocol version. Increase it only for an incompatible change.
+   */
   public static final int VERSION = 1;
 
   /**
@@ -16,19 +18,22 @@ public final class Protocol {
    */
   public static final List<String> FEATURES = List.of("catalog-object", "missing-rights");
 
-  /** Begins the description of an error if the plug-in refuses all calls. The reason follows. */
+  /**
+   * The prefix of the error message when the plug-in's version does not fit Spark or the coordinator.
+   */
   public static final String MISMATCH_PREFIX = "LIBRA_PLUGIN_MISMATCH: ";
 
   /** A coordinator sets this key to a {@link StateUpdate}. */
   public static final String STATE_KEY = "libra.state";
 
   /**
-   * Reading this key gives an {@link OperationsReport}. With {@code /N} appended, the report has
-   * only the changes after number N.
+   * Reading this key returns an {@link OperationsReport}. Append {@code /CURSOR} to get only the changes since an earlier report.
    */
   public static final String OPERATIONS_KEY = "libra.operations";
 
-  /** Reading this key gives the number of running tasks of each operation that has some. */
+  /**
+   * Reading this key returns the number of running tasks by operation id. Idle operations are left out.
+   */
   public static final String TASKS_KEY = "libra.tasks";
 
   /**
@@ -36,19 +41,22 @@ public final class Protocol {
    */
   public static final String PROFILE_KEY = "libra.profile/";
 
-  /** Reading this key waits up to two seconds for a {@link GrantMessages.Request}. */
+  /**
+   * Coordinators long-poll this key: a read blocks for up to two seconds, until a {@link GrantMessages.Request} arrives.
+   */
   public static final String GRANT_REQUESTS_KEY = "libra.grant-requests";
 
   /** A coordinator sets this key to a {@link GrantMessages.Answer}. */
   public static final String GRANT_ANSWER_KEY = "libra.grant-answer";
 
   /**
-   * Reading this key gives a {@link GrantMessages.ObjectInfo}. A grant on the object is appended to
-   * the key.
+   * Reading this key, with a grant in JSON appended, returns the {@link GrantMessages.ObjectInfo} of the grant's table, schema or catalog.
    */
   public static final String OBJECT_KEY = "libra.object/";
 
-  /** Reading this key gives the rights that requests have lacked since the last read. */
+  /**
+   * Reading this key returns the rights that users were found to lack since the previous read.
+   */
   public static final String MISSING_RIGHTS_KEY = "libra.missing-rights";
 
   /** A coordinator sets this key to a {@link SessionMessages.Open}. */
@@ -61,15 +69,17 @@ public final class Protocol {
   public static final String SESSION_CHANGES_KEY = "libra.session/";
 
   /**
-   * Marks a call that the plug-in answers itself. The value is the coordinator's protocol version.
+   * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the coordinator's protocol version.
    */
   public static final String CALL_HEADER = "libra-call";
 
-  /** Names the revision of the {@link StateUpdate} that a statement relies on. */
+  /**
+   * The gRPC header with the minimum {@link StateUpdate} revision that a statement needs.
+   */
   public static final String REVISION_HEADER = "libra-revision";
 
   /**
-   * Tells the coordinator that a statement was refused because this server has an older revision.
+   * The gRPC trailer that tells the coordinator that a statement was refused, because this server's pools and grants are out of date.
    */
   public static final String BEHIND_TRAILER = "libra-behind";
 
@@ -82,7 +92,9 @@ public final class Protocol {
   /** Carries the {@link CallerInfo} of a request. */
   public static final String CALLER_HEADER = "libra-caller-bin";
 
-  /** Makes an interrupt cancel the Spark jobs of an operation, and leave its thread alone. */
+  /**
+   * The gRPC header that makes an Interrupt request cancel the operation's Spark jobs, instead of interrupting its thread.
+   */
   public static final String CANCEL_JOBS_HEADER = "libra-cancel-jobs";
 
   private Protocol() {}

@@ -9,14 +9,15 @@ public final class SessionMessages {
   private SessionMessages() {}
 
   /**
-   * Asks the plug-in to restore a session, and to record its changes from then on. Older
-   * coordinators send only the first two fields when they check a server.
+   * Asks the plug-in to restore a session, and to track its changes from then on. Older coordinators may send only the first two fields.
    *
-   * @param user Spark's user id of the session
-   * @param actAs the user who owns the restored views and functions; empty or null for the user
-   *     that runs Spark
+   * @param user the session's user id in Spark Connect
+   *
+   * @param objectOwner the owner of the restored views and functions; empty or null for the user that runs Spark
+   *
    * @param isClone whether the entries come from another session that stays open
-   * @param last the number of the last change
+   *
+   * @param lastChangeNumber the sequence number of the session's latest change
    */
   public record Open(
       String user,
@@ -32,9 +33,9 @@ public final class SessionMessages {
   /**
    * Asks what has changed in a session.
    *
-   * @param since the number of the last change that Libra has
-   * @param handOver true if the session starts to move to another server, false if the move has
-   *     failed, else null
+   * @param lastKnownChange the sequence number of the latest change that the coordinator has
+   *
+   * @param movingToOtherServer true when a move to another server starts, false when it has failed, and null for an ordinary poll
    */
   public record ChangesRequest(
       String user, String session, long since, @MayBeAbsent Boolean handOver) {}
@@ -42,17 +43,22 @@ public final class SessionMessages {
   /**
    * The answer to a {@link ChangesRequest}.
    *
-   * @param last the number of the last change
-   * @param kept the numbers of the earlier entries that are still needed
+   * @param lastChangeNumber the sequence number of the session's latest change
+   *
+   * @param keptEntryNumbers the earlier entries that the coordinator must keep; it can drop the others
+   *
    * @param entries the new entries
    */
   public record Changes(long last, List<Long> kept, List<Entry> entries) {}
 
   /**
-   * One change of an object, such as a setting or a temporary view.
+   * One change of a session object, such as a setting or a temporary view.
+   *
+   * @param number the sequence number of the change
    *
    * @param value the object's definition, which may be encrypted; empty if the object was removed
-   * @param call whether the value is a {@link Definitions.RecordedCall}
+   *
+   * @param holdsRecordedCall whether the value is a {@link Definitions.RecordedCall}
    */
   public record Entry(long number, String kind, String name, String value, boolean call) {}
 }

@@ -63,8 +63,7 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
   }
 
   /**
-   * Describes the object of a grant. Libra asks for this before it changes grants for REST or the
-   * command line.
+   * Returns whether the object of a grant exists, and who owns it. Coordinators ask before they apply a grant from the REST API or the CLI.
    */
   public static GrantMessages.ObjectInfo describe(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();

@@ -21,13 +21,14 @@ import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
 import org.sparkproject.connect.protobuf.Message;
 
 /**
- * Reads plans as clients send them, before Spark does.
+ * Inspects the protobuf plans of Spark Connect requests before Spark processes them.
  *
- * <p>Messages and fields are found by their names, because older versions of Spark lack some of
- * them.
+ * <p>Messages and fields are looked up by name, because older Spark versions lack some of them.
  */
 public final class ClientPlans {
-  /** These limits are the same as Spark's defaults. */
+  /**
+   * The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults.
+   */
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
@@ -88,8 +89,8 @@ public final class ClientPlans {
       try {
         addParts(message instanceof Plan plan ? unpacked(plan) : message, open);
       } catch (IOException unreadable) {
-        // Spark may still be able to read this plan, and it could contain code. So the right CODE
-        // is required.
+        // Fail closed: a plan that cannot be decompressed here may contain user code, so require
+        // the CODE right.
         needs.add(code);
       }
     }

@@ -243,7 +243,9 @@ final class CommandRights {
 
   private CommandRights() {}
 
-  /** Returns whether the command needs no right on what it names. */
+  /**
+   * Returns whether any user may run the command, whatever its target.
+   */
   static boolean isFree(String command) {
     return FREE.contains(command);
   }

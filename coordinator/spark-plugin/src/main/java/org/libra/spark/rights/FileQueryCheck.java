@@ -17,13 +17,14 @@ import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Checks the right for {@code SELECT * FROM csv.`/path`} before the analysis.
+ * Checks the PATH right for {@code SELECT * FROM csv.`/path`} before analysis.
  *
- * <p>Spark runs a query to find the columns of such files. {@link RightsCheck} refuses that query
- * too, but Spark replaces the refusal with an error that does not say why.
+ * <p>{@link RightsCheck} would also refuse Spark's schema inference query, but Spark would hide that refusal behind an unrelated error.
  */
 public final class FileQueryCheck extends Rule<LogicalPlan> {
-  /** The formats whose columns Spark finds with a query. */
+  /**
+   * The file formats for which Spark runs a query to infer the schema.
+   */
   private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
 
   /**

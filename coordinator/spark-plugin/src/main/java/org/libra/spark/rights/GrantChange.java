@@ -12,7 +12,9 @@ import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
 
-/** A GRANT or REVOKE statement. Its result has a row for each warning of Libra. */
+/**
+ * Executes a GRANT or REVOKE statement. The result has one row for each warning from the coordinator.
+ */
 final class GrantChange implements ExternalCommandRunner {
 
   /**

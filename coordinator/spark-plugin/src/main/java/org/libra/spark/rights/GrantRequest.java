@@ -21,8 +21,7 @@ import org.libra.spark.protocol.GrantMessages;
 public final class GrantRequest {
 
   /**
-   * How long a poll waits for a request. This must be less than the 3 s for which Libra waits for
-   * the answer.
+   * The duration of a long poll. It must be below the coordinator's request timeout of 3 s.
    */
   private static final long WAIT_MS = 2_000;
 
@@ -43,7 +42,9 @@ public final class GrantRequest {
   private final GrantMessages.Request message;
   private final CompletableFuture<GrantMessages.Answer> answer = new CompletableFuture<>();
 
-  /** When the request may be handed out next, as a value of {@link System#nanoTime}. */
+  /**
+   * The earliest {@link System#nanoTime} at which a poll may deliver this request again.
+   */
   private long nextAt = System.nanoTime();
 
   private GrantRequest(GrantMessages.Request message) {

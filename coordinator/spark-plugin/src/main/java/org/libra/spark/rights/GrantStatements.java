@@ -28,8 +28,7 @@ import org.libra.spark.grants.Securable;
 import scala.collection.immutable.Map$;
 
 /**
- * Adds these statements to Spark's SQL. The answer to the last one has the columns that dbt
- * expects.
+ * Adds the following statements to Spark SQL. SHOW GRANTS returns the columns that dbt expects.
  *
  * <pre>
  * GRANT right [, …] [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object] TO [GROUP | USER] name [, …]

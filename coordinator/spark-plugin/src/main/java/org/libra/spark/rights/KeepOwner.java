@@ -23,10 +23,9 @@ import org.libra.spark.tables.UserInPlan;
 import scala.collection.immutable.Map$;
 
 /**
- * Lets a table or view keep its owner when another user replaces it.
+ * Preserves the owner of a table or view when another user replaces it.
  *
- * <p>Spark makes that user the owner. A nightly job of an administrator would then lock the owner
- * out.
+ * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock the original owner out.
  */
 public final class KeepOwner extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -64,8 +63,8 @@ public final class KeepOwner extends Rule<LogicalPlan> {
     if (plan instanceof CreateViewCommand view
         && view.replace()
         && view.viewType() == PersistedView$.MODULE$) {
-      // A view reads with its owner's rights. If it kept its owner, a user who replaces it could
-      // use those rights. An administrator has them anyway.
+      // Prevent privilege escalation: a view runs with its owner's rights, so a non-administrator
+      // who replaces it must become its owner.
       boolean wouldGainRights =
           Grants.current().checksPlansOf(Caller.current()) && !Caller.current().isAdmin();
       return wouldGainRights ? null : find(() -> CatalogObject.ownerOfTable(view.name(), session));
@@ -85,7 +84,7 @@ public final class KeepOwner extends Rule<LogicalPlan> {
       String owner = lookup.call();
       return owner == null || owner.isEmpty() ? null : owner;
     } catch (Exception notThere) {
-      // A table that cannot be loaded must remain replaceable.
+      // Treat the owner as unknown, so that a table that cannot be loaded can still be replaced.
       return null;
     }
   }

@@ -8,7 +8,9 @@ import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** Completes names as Spark does, with the catalog and schema of a session. */
+/**
+ * Qualifies partial names with the session's current catalog and schema, as Spark does.
+ */
 final class ObjectNames {
   private final SparkSession session;
   private final CatalogManager catalogs;
@@ -38,8 +40,7 @@ final class ObjectNames {
   }
 
   /**
-   * Returns the table that a procedure's argument names, with or without its catalog. If the name
-   * cannot be parsed, this returns the catalog.
+   * Resolves the table name in a procedure's argument. If the name cannot be parsed, returns the catalog, so that the caller needs rights on the whole catalog.
    */
   Securable tableIn(Securable catalog, String table) {
     try {

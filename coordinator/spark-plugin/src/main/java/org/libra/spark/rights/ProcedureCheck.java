@@ -18,8 +18,7 @@ import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Refuses {@code CALL} of a procedure without the right to it. Spark runs procedures during the
- * analysis, so all other checks come too late.
+ * Checks the rights for a {@code CALL} statement before analysis. {@link RightsCheck} would be too late, because Spark runs procedures during analysis.
  */
 public final class ProcedureCheck extends Rule<LogicalPlan> {
   /**

@@ -92,8 +92,7 @@ public final class RequiredRights {
       Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
   /**
-   * Data sources whose data is in the table's folder, or at the place that {@link #SOURCE_OPTIONS}
-   * name.
+   * Data sources whose data location is known: the table's folder, or an option that matches {@link #SOURCE_OPTIONS}.
    */
   private static final Set<String> SOURCES_WITH_PLACE =
       Set.of(
@@ -228,7 +227,9 @@ public final class RequiredRights {
     addAll(plan.expressions(), caller);
   }
 
-  /** A view runs with the rights of its owner. A temporary one belongs to whoever uses it. */
+  /**
+   * Adds the rights for reading a view. The query of a stored view is checked against the view's owner, and that of a temporary view against the caller.
+   */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
       add(view.child(), caller);
@@ -275,7 +276,7 @@ public final class RequiredRights {
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
-      // A plan contains such a node when somebody asks the catalog for a table's description.
+      // These nodes appear when a statement reads a table's metadata, which needs SELECT too.
       target(plan, new Demand(Right.SELECT, false), caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
@@ -444,7 +445,7 @@ public final class RequiredRights {
     } else if (value instanceof CatalogTable table) {
       definition(table, demand, caller);
     } else if (value instanceof FunctionIdentifier function) {
-      // Functions have no owners and no grants of their own.
+      // A function has no owner or grants of its own, so check the right on its schema.
       boolean replaces = demand.right() != null && catalog().isPersistentFunction(function);
       Right right = demand.creates() && !replaces ? Right.CREATE : demand.right();
       String schema = function.database().getOrElse(() -> catalog().getCurrentDatabase());
@@ -505,7 +506,7 @@ public final class RequiredRights {
     } else if (!(target instanceof ResolvedTempView)) {
       add(target, caller);
       if (demand.right() == Right.MODIFY) {
-        // Whoever changes the rows of a view changes those of its tables.
+        // A write to a view changes its underlying tables, so require MODIFY on them too.
         CollectionConverters.asJava(target.children())
             .forEach(child -> target(child, demand, caller));
       }
@@ -603,7 +604,7 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for the locations in {@code storage}, unless {@code known} has the same ones.
+   * Adds the PATH rights for the locations in {@code storage} that differ from the existing ones in {@code known}.
    */
   private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
     if (!storage.locationUri().equals(known.locationUri())) {
@@ -615,8 +616,7 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the right for a whole data source, such as Kafka, if the plug-in cannot tell from its
-   * options which data it uses.
+   * Requires the PATH right on a whole data source, such as Kafka, if its options do not reveal which data it accesses.
    */
   private void provider(String name, Caller caller) {
     String source = name.toLowerCase(Locale.ROOT);

@@ -45,7 +45,9 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   private static final String CATALOGS = "spark.sql.catalog.";
 
-  /** With this setting, a session says that its functions can run twice without harm. */
+  /**
+   * The session setting that allows Libra to retry queries with UDFs after the loss of a server.
+   */
   private static final String REPEAT_CODE = "spark.libra.repeatQueriesWithCode";
 
   private static final String NOT_REPEATED =
@@ -63,8 +65,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Checks a plan just before its execution. */
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Inspecting the call stack is slow. It is needed only inside an execution, because commands
-    // always run in one.
+    // Skip the slow stack inspection outside of a SQL execution: no command can be running then.
     boolean isInExecution =
         session.sparkContext().getLocalProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
     if (isInExecution && isPartOfCommand()) {
@@ -106,8 +107,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refuses a plan that lacks rights, unless it is part of a view or a command. Views and commands
-   * are checked as a whole.
+   * Refuses a top-level plan that lacks rights. Plans that Spark builds internally for a view, a command or a cache refresh are skipped, because the enclosing statement is checked.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
@@ -198,7 +198,9 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     return Optional.empty();
   }
 
-  /** Notes what is missing, and returns the error for it. */
+  /**
+   * Records the missing rights for Libra's report, and returns the permission error.
+   */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     Operations.recordMissingRights(missing);
     return Errors.of(ERROR_CLASS, SQL_STATE, message(missing, caller));
@@ -248,17 +250,14 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark is analyzing the body of a view. Spark does that separately, as if the
-   * caller had written the body. The whole plan is checked later.
+   * Returns whether Spark is analyzing the query of a view. Checking it now would use the caller's rights instead of the owner's, so it is checked later with the whole plan.
    */
   private static boolean isInsideView() {
     return CallStack.isInViewResolution();
   }
 
   /**
-   * Returns whether a command runs this plan as part of its work. Then the command itself was
-   * already checked. For example, CREATE TABLE … AS writes its rows with a second command.
-   * Iceberg's procedures count too, because {@link ProcedureCheck} has checked their CALL.
+   * Returns whether this plan is run internally by a command or procedure that was already checked. For example, CREATE TABLE AS runs a nested INSERT.
    */
   private static boolean isPartOfCommand() {
     return CallStack.isInCommand(name -> CommandRights.of(name) != null);

@@ -79,8 +79,7 @@ public final class VisibleTables extends Rule<LogicalPlan> {
   }
 
   /**
-   * Runs a SHOW command now, and filters its rows. These commands use Spark's own catalog, for
-   * which no proxy is possible.
+   * Runs SHOW TABLES or SHOW VIEWS now, and removes the rows that the caller may not see. These commands use the session catalog, which cannot be proxied.
    */
   private LogicalPlan filtered(RunnableCommand command) {
     List<Row> visible = new ArrayList<>();

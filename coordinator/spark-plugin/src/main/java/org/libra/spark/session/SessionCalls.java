@@ -53,8 +53,7 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * These patterns search scripts and {@code EXECUTE IMMEDIATE}, whose inner statements the parser
-   * does not show.
+   * Patterns for the text of SQL scripts and {@code EXECUTE IMMEDIATE}, whose inner statements are not visible in the parsed plan.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
 
@@ -63,8 +62,7 @@ final class SessionCalls {
   private final SessionHolder holder;
 
   /**
-   * The recorded requests, by the kind and name of their object. The entry of a failed request
-   * simply expires.
+   * The recorded requests, by the kind and name of the object that they create. If a request fails, its entry expires unused.
    */
   private final Map<String, RecordedCall> noted =
       CacheBuilder.newBuilder()
@@ -128,8 +126,7 @@ final class SessionCalls {
   }
 
   /**
-   * Returns whether the SQL may create such an object. Each keyword is searched separately, because
-   * comments can stand between them.
+   * A fast pre-check: returns whether the SQL may create a temporary object or add a file. Keywords are matched separately, because SQL comments can stand between them.
    */
   private static boolean isWorthParsing(String sql) {
     return (TEMPORARY.matcher(sql).find() && CREATE.matcher(sql).find())
@@ -142,7 +139,7 @@ final class SessionCalls {
     try {
       plan = ClientPlans.unpacked(sent);
     } catch (IOException unreadable) {
-      // If this plan creates an object, Libra later reports that object as lost.
+      // Skip the plan. If it creates an object, that object is later reported as not restorable.
       return;
     }
     if (plan.hasRoot()) {

@@ -24,7 +24,9 @@ final class SessionLog {
   /** The kind of an entry that names an object that cannot be restored on another server. */
   static final String LOST = "lost";
 
-  /** The kinds of objects on which any later call may depend without naming them. */
+  /**
+   * Kinds of session state that can affect any request, even one that does not mention them.
+   */
   private static final Set<String> AMBIENT = Set.of("setting", "schema", "path");
 
   /**
@@ -48,17 +50,20 @@ final class SessionLog {
   }
 
   /**
-   * What a call depends on.
+   * The dependencies of a recorded request.
    *
-   * @param text all names that the call may contain, in lower case
-   * @param readsPredecessor whether the call has created a view from the view that it replaced
+   * @param text the request's text in lower case, which is searched for the names of other objects
+   *
+   * @param readsPredecessor whether the request redefines a view in terms of its previous definition
    */
   record Call(String text, boolean readsPredecessor) {}
 
   private final List<Entry> entries = new ArrayList<>();
   private long last;
 
-  /** Continues a log that another server has begun. */
+  /**
+   * Creates a log from existing entries. {@code last} is the sequence number of the latest change.
+   */
   SessionLog(long last, Collection<Entry> entries) {
     this.last = last;
     this.entries.addAll(entries);
@@ -80,8 +85,7 @@ final class SessionLog {
   }
 
   /**
-   * Records why an object cannot be restored. {@code why} is null if the object can be restored
-   * again, or no longer exists.
+   * Records that an object cannot be restored on another server. A null {@code why} clears that record.
    */
   void setLoss(String what, String why) {
     String value = why == null ? "" : Json.write(why);
@@ -113,8 +117,7 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a call still needs {@code entry}, although {@code later} has replaced it. That
-   * call can be {@code later} itself.
+   * Returns whether the superseded {@code entry} must be kept, because one of {@code calls} or its replacement {@code later} depends on it.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -122,8 +125,7 @@ final class SessionLog {
   }
 
   /**
-   * Drops the entries that remove an object which no earlier entry creates. Those for settings,
-   * schema and path stay, because a new session has such objects too.
+   * Drops each tombstone whose object no earlier entry creates. Tombstones of settings, schema and path stay, because a new session may start with values for them.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();
@@ -138,8 +140,7 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a call may need this version of an object. If the call names any other object,
-   * the answer is yes, because that object may refer to this one.
+   * Returns whether a recorded request may depend on an object. The test is conservative: a request that mentions any other object may depend on this one indirectly.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

@@ -58,11 +58,11 @@ final class SessionObjects {
   private static final String CLASS_FUNCTION = "hive";
 
   /**
-   * An object of a session.
+   * A snapshot of one session object.
    *
-   * @param identity a value that stays equal only while the object does not change
-   * @param definition gives the JSON from which the object can be created again, or null if Spark
-   *     has not kept the definition
+   * @param identity compared with {@code equals} to detect a change of the object
+   *
+   * @param definition supplies the JSON from which the object can be recreated, or null if Spark has not kept it
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
@@ -163,11 +163,10 @@ final class SessionObjects {
   }
 
   /**
-   * Checks that a repeated call has created an object that equals the lost one. A view first gets
-   * its old random seeds back.
+   * Verifies that a replayed request has recreated the original object. A view also gets its original random seeds back.
    *
-   * @param fingerprint the fingerprint of the lost object; null if an earlier release of the
-   *     plug-in has recorded the call
+   * @param fingerprint the original's fingerprint; null if an older plug-in recorded the request
+   *
    * @throws IllegalStateException if the objects differ
    */
   void compare(String kind, String name, Fingerprint fingerprint) {
@@ -180,8 +179,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // The earlier release did not keep a view that a new view of the same name had read. The
-    // repeated call would read a table of that name instead.
+    // Older plug-ins did not keep the previous definition of a view that was redefined in terms of
+    // itself. The replay would wrongly read a table of that name.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -252,8 +251,7 @@ final class SessionObjects {
   }
 
   /**
-   * Stores a view under exactly this name. Spark's own method may change the name's case, depending
-   * on a setting that may have changed since.
+   * Stores a temporary view under exactly this name. Spark's own method may lower-case the name, depending on {@code spark.sql.caseSensitive}.
    */
   private void putView(String name, TemporaryViewRelation view) {
     synchronized (catalog()) {

@@ -21,7 +21,9 @@ import org.libra.spark.session.SessionObjects.Found;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The state of one session, as a log of the changes that distinguish it from a new session. */
+/**
+ * Tracks and restores the state of one session. The state is a log of changes since the session's creation.
+ */
 final class SessionState {
   private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
 
@@ -36,7 +38,7 @@ final class SessionState {
   private List<NotRestored> notRestored;
 
   /**
-   * The session's objects when it was last inspected. New changes are found by comparing with them.
+   * The previous snapshot of the session's objects. {@link #changes} compares the current objects with it.
    */
   private Map<List<String>, Found> known = Map.of();
 
@@ -51,7 +53,8 @@ final class SessionState {
   /** Deletes the uploads of a closed session. */
   synchronized void end() {
     uploads.delete(log);
-    // Empty the log, so that a second call does not remove the references of other sessions.
+    // Uploads are reference-counted across sessions. Clear the log so that a second end() does not
+    // release them again.
     log = new SessionLog(log.last(), List.of());
   }
 
@@ -96,8 +99,8 @@ final class SessionState {
     // The error of each object that could not be restored, by kind and name.
     Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
-      // Spark has already copied the views and functions of a clone. They are skipped, because a
-      // repeated call would read those copies.
+      // When Spark clones a session, it copies its views and functions. Do not replay those: a view
+      // that is defined in terms of itself would be applied twice.
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
@@ -119,7 +122,8 @@ final class SessionState {
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
           if (canBeCall(object.get(0))) {
-            // Record the object as removed, so that the next move does not report it again.
+            // Record the object as removed, so that the next failover does not report the error
+            // again.
             log.add(object.get(0), object.get(1), "", null);
           }
         });
@@ -136,8 +140,7 @@ final class SessionState {
   }
 
   /**
-   * Restores one entry. Its error does not count if a later entry replaces it. An object that needs
-   * the failed entry differs from the lost one, so it gets an error of its own.
+   * Restores one log entry. A failure is put into {@code errors}; a success clears an earlier failure of the same object.
    */
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     try {
@@ -152,8 +155,7 @@ final class SessionState {
     } catch (Exception error) {
       errors.put(key(entry), error);
       if (canBeCall(entry.kind())) {
-        // Drop the object, so that neither an earlier version nor a wrong one stays under this
-        // name.
+        // Drop the object, so that users get an error instead of an outdated or wrong definition.
         objects.drop(entry.kind(), entry.name());
       }
     }
@@ -161,8 +163,8 @@ final class SessionState {
 
   private void repeat(SessionLog.Entry entry) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
-    // An earlier object of this name may have been restored only for other calls. It must go before
-    // this one is created.
+    // Drop the previous object of this name first. It was restored only because other objects
+    // depend on it.
     if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }
@@ -176,7 +178,7 @@ final class SessionState {
   }
 
   /**
-   * Adds to the log what has changed. Returns the part of the log after the entry {@code since}.
+   * Appends the session's latest changes to the log, and returns the entries with a sequence number above {@code since}.
    */
   synchronized SessionMessages.Changes changes(long since) {
     uploads.save(log);
@@ -210,7 +212,8 @@ final class SessionState {
     String definition = found.definition().get();
     RecordedCall call = calls.take(kind, name);
     if (definition == null && call == null) {
-      // Record a removal, so that a move does not restore an earlier object of this name.
+      // The object cannot be restored. Log it as removed, so that a failover does not bring back an
+      // older definition.
       remove(kind, name, "only Spark has its definition");
       return;
     }
@@ -230,9 +233,9 @@ final class SessionState {
   }
 
   /**
-   * Records that an object was removed.
+   * Logs the removal of an object.
    *
-   * @param loss why its replacement cannot be restored; null if there is no replacement
+   * @param loss null if the object was dropped; otherwise the reason why its new definition cannot be restored
    */
   private void remove(String kind, String name, String loss) {
     log.add(kind, name, "", null);

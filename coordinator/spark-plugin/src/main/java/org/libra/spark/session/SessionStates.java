@@ -38,9 +38,7 @@ public final class SessionStates {
   private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
 
   /**
-   * How long the calls of a moving session are refused. After that time, the move has failed or all
-   * coordinators know of it. Libra must then reach the session again, to stop the statements that
-   * still run here.
+   * How long this server refuses the calls of a session that is moving away. By then the move has ended, and Libra needs access again to cancel leftover statements.
    */
   private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -110,8 +108,7 @@ public final class SessionStates {
   public static boolean recordOrRefuse(Object message) {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
-      // Most plans are queries. They skip the lookup of the session, which would be the slowest
-      // step of the plug-in.
+      // Fast path for queries, which create no objects: skip the slow lookup of the session.
       if (HANDED_OVER.isEmpty() && !SessionCalls.mayCreate(request.getPlan())) {
         return false;
       }

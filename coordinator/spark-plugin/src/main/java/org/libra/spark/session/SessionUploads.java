@@ -35,10 +35,9 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Files that the client of a session has uploaded: rows of its DataFrames, modules and jars.
+ * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python modules and jars.
  *
- * <p>They are kept beside the tables, because all Spark servers of one catalog can read that
- * folder. Each file is encrypted with a key of its own, which only Libra has.
+ * <p>Copies are stored in the warehouse folder, which all Spark servers of a catalog can read. Each copy is encrypted with its own key, which the coordinators store.
  */
 final class SessionUploads {
   static final String KIND = "upload";
@@ -51,8 +50,7 @@ final class SessionUploads {
   private static final int KEY_BYTES = 32;
 
   /**
-   * A folder with this suffix has one empty file, a reference, for each additional session that
-   * uses the upload.
+   * The suffix of the folder that holds an upload's reference count: one empty file for each additional session that uses it.
    */
   private static final String SHARED = ".shared";
 
@@ -108,7 +106,9 @@ final class SessionUploads {
     checkLimit(ofAll + bytes, TOTAL_LIMIT, "100g");
   }
 
-  /** The limits are settings of the server, so no session can change them. */
+  /**
+   * Throws if {@code bytes} exceeds the limit in the setting {@code key}. The limit is read from the server's SparkConf, so sessions cannot raise it.
+   */
   private static void checkLimit(long bytes, String key, String byDefault) throws IOException {
     long limit = SparkEnv.get().conf().getSizeAsBytes(key, byDefault);
     if (bytes > limit) {
@@ -157,7 +157,9 @@ final class SessionUploads {
     }
   }
 
-  /** Each key encrypts only one file, so the counter can always begin with 0. */
+  /**
+   * Returns an AES-CTR cipher. A zero IV is safe, because each key encrypts only one file.
+   */
   private static Cipher cipher(int mode, byte[] key) throws GeneralSecurityException {
     Cipher cipher = Cipher.getInstance("AES/CTR/NoPadding");
     cipher.init(mode, new SecretKeySpec(key, "AES"), new IvParameterSpec(new byte[16]));
@@ -175,14 +177,13 @@ final class SessionUploads {
     int fragment = name.indexOf('#');
     Option<String> unpackedAs =
         fragment < 0 ? Option.empty() : Option.apply(name.substring(fragment + 1));
-    // Spark takes over the temporary copy by moving it.
+    // addArtifact moves the temporary file into the session's artifact folder.
     holder.addArtifact(java.nio.file.Path.of(withoutFragment(name)), copy, unpackedAs);
     Files.deleteIfExists(copy);
   }
 
   /**
-   * Adds a clone's reference to an upload, because the session that it was cloned from has the same
-   * file.
+   * Increments the reference count of an upload that a cloned session shares with its original.
    */
   void share(Upload upload) throws IOException {
     Path reference = new Path(upload.file() + SHARED, UUID.randomUUID().toString());
@@ -201,8 +202,7 @@ final class SessionUploads {
   }
 
   /**
-   * Removes one reference, or the file if no reference is left. In an object store, two sessions
-   * may remove the same reference. Then the file is never deleted.
+   * Decrements an upload's reference count, or deletes the file if this was its last user. In an object store two concurrent decrements can count as one, which only leaks the file.
    */
   private void release(Path file) throws IOException {
     FileSystem files = folder.files(file);

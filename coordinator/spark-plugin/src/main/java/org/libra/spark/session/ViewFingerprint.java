@@ -72,7 +72,9 @@ final class ViewFingerprint {
 
   private final Hasher hash = Hashing.sha256().newHasher();
 
-  /** Maps each id of this process to a label that is the same in all processes. */
+  /**
+   * Maps expression ids, which differ between JVMs, to stable labels for the hash.
+   */
   private final Map<Object, String> labels = new HashMap<>();
 
   private final SortedSet<String> tables = new TreeSet<>();
@@ -125,8 +127,7 @@ final class ViewFingerprint {
   }
 
   /**
-   * Returns the plan with the seeds of the lost view, so that {@code rand()} and {@code uuid()}
-   * give the same values.
+   * Returns the plan with the random seeds of the original view, so that {@code rand()} and {@code uuid()} give the same values after a failover.
    */
   static LogicalPlan withSeeds(LogicalPlan plan, Fingerprint fingerprint) {
     if (fingerprint == null) {

@@ -19,16 +19,11 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * A lock between Spark servers, made of empty files in a folder that they share.
+ * A read-write lock between Spark servers, made of empty files in a shared folder.
  *
- * <p>Each server puts a ticket with a number into the folder, and waits until no ticket before its
- * own is left. This is Lamport's bakery algorithm ("A new solution of Dijkstra's concurrent
- * programming problem", 1974). The file system has to list a new file at once. It needs no atomic
- * creation and no times of files.
+ * <p>It uses Lamport's bakery algorithm: each contender creates a numbered ticket file, and waits until no conflicting ticket has a lower number. The file system must list new files at once, but needs neither atomic creation nor modification times.
  *
- * <p>A server shows that it lives with heartbeats: files whose names change. A waiter removes a
- * ticket that has had no new heartbeat for {@link #DEAD_AFTER_NANOS}. A ticket is never written
- * again, so its owner can see that it is gone.
+ * <p>Each contender also writes heartbeat files. A waiter deletes a ticket that has had no new heartbeat for {@link #DEAD_AFTER_NANOS}. A deleted ticket is never recreated, so its owner can detect the loss.
  */
 public final class FileSystemLock {
   private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
@@ -62,7 +57,9 @@ public final class FileSystemLock {
   private volatile Path ticket;
   private Path heartbeat;
 
-  /** The operations that get the lock before this one. */
+  /**
+   * The ids of the operations that are ahead of this one in the lock's queue.
+   */
   private volatile Set<String> earlier = Set.of();
 
   private FileSystemLock(String table, FileSystem fs, Path folder, boolean isExclusive) {
@@ -95,8 +92,8 @@ public final class FileSystemLock {
   }
 
   private void chooseNumber() throws IOException {
-    // The name tells other servers which operation they wait for. A batch's job group is left out,
-    // because it can be any text.
+    // Put the operation id into the file name, so that waiters can report who blocks them. Batches
+    // have no such id.
     String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.requestId() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
     ticket = choosing;
@@ -110,8 +107,8 @@ public final class FileSystemLock {
     Folders.createEmptyFile(fs, numbered);
     ticket = numbered;
     if (!fs.delete(choosing, false)) {
-      // Another server has removed this ticket as dead. Its number may now be lower than that of
-      // the lock's owner, so it is not valid.
+      // Another server has deleted the "choosing" file as expired, and may already hold the lock
+      // with a higher number. So this ticket is not valid.
       throw lost();
     }
   }
@@ -128,8 +125,9 @@ public final class FileSystemLock {
   }
 
   /**
-   * The last signs of life of another server's ticket, and the {@link System#nanoTime} at which
-   * this server first saw them.
+   * The last observed modification time and heartbeat files of another ticket.
+   *
+   * @param since the {@link System#nanoTime} at which these values were first seen
    */
   private record Observed(long modifiedAt, List<Path> heartbeats, long since) {}
 
@@ -219,7 +217,8 @@ public final class FileSystemLock {
 
   private synchronized void renew(long count) {
     try {
-      // Without this check, a heartbeat would create the folder of a dropped table again.
+      // Stop if the ticket is gone. Writing a heartbeat could recreate the folder of a dropped
+      // table.
       if (!fs.exists(ticket)) {
         return;
       }
@@ -229,8 +228,8 @@ public final class FileSystemLock {
       if (last != null) {
         fs.delete(last, false);
       }
-      // The plug-in of 48bcabc ignores heartbeats, and reads the ticket's modification time
-      // instead.
+      // Also touch the ticket: older plug-ins check its modification time instead of heartbeat
+      // files.
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
     } catch (IOException | RuntimeException error) {
       LOG.warn("cannot renew {}", ticket, error);
@@ -238,8 +237,7 @@ public final class FileSystemLock {
   }
 
   /**
-   * Fails if another server has removed this lock as dead, for example because this server was
-   * suspended. Call this before each step that deletes or publishes files.
+   * Throws if another server has broken this lock because its heartbeats stopped, for example during a long pause. Call this before each step that deletes or publishes files.
    */
   public void checkStillHeld() throws IOException {
     if (!fs.exists(ticket)) {

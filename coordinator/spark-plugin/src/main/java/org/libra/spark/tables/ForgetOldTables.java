@@ -16,11 +16,9 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Lets a session see the present columns and files of a table that it has used before.
+ * Invalidates stale entries in the session's table relation cache.
  *
- * <p>Each session keeps the tables that it has read, with their columns. Before a statement is
- * analysed, this rule makes the session forget those of its tables that somebody may have changed
- * since.
+ * <p>Spark caches the columns and files of each table that a session has read. Before analysis, this rule evicts each table of the statement that may have changed since.
  */
 public final class ForgetOldTables extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -41,7 +39,7 @@ public final class ForgetOldTables extends Rule<LogicalPlan> {
     } else if (node instanceof InsertIntoStatement insert) {
       look(insert.table());
     } else if (node instanceof PlanWithUnresolvedIdentifier) {
-      // The table behind an IDENTIFIER clause is not known yet, so the session forgets all tables.
+      // The table behind an IDENTIFIER clause is not known yet, so invalidate all cached tables.
       session.sessionState().catalog().invalidateAllCachedTables();
     }
     return node;

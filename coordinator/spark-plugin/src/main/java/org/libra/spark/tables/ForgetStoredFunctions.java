@@ -12,10 +12,9 @@ import org.libra.spark.common.Driver;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Lets a session see that somebody has replaced or dropped a function of the catalog.
+ * Evicts catalog functions from the session's function registry, so that the session sees when others replace or drop them.
  *
- * <p>Each session keeps the stored functions that it has called. Functions have no version, so the
- * session forgets them before each operation, and reads those that it needs again.
+ * <p>Functions have no version to compare, so they are evicted before each operation. Spark reloads those that it needs.
  */
 public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
   /**
@@ -36,7 +35,8 @@ public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
     String operation = Driver.requestId();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
-      // Spark holds this lock from loading a function until it has looked it up.
+      // Take the catalog's lock, so that no function is evicted between Spark loading it and
+      // looking it up.
       synchronized (state.catalog()) {
         List.of(state.functionRegistry(), state.tableFunctionRegistry())
             .forEach(ForgetStoredFunctions::forget);
@@ -48,8 +48,8 @@ public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
 
   private static void forget(FunctionRegistryBase<?> functions) {
     for (FunctionIdentifier name : CollectionConverters.asJava(functions.listFunction())) {
-      // Built-in and temporary functions have no schema in Spark 4.1. Later they are in the catalog
-      // `system`.
+      // Skip built-in and temporary functions. They have no schema in Spark 4.1, and are in the
+      // catalog `system` in later versions.
       boolean isInSchema = name.database().isDefined() && !name.catalog().contains("system");
       if (isInSchema
           && functions.lookupFunction(name).exists(info -> SOURCES.contains(info.getSource()))) {

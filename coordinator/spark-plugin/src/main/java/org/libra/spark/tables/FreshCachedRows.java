@@ -57,8 +57,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
       new MapMaker().weakKeys().makeMap();
 
   /**
-   * The fingerprints of a plan's sources at the moment when a batch cached the plan. The key is the
-   * canonical plan.
+   * The source fingerprints of each plan that a batch program has cached, taken at its cache() call. The key is the canonicalized plan.
    */
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = RecentEntries.upTo(100);
 
@@ -89,8 +88,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // A batch can fill a new cache entry with an older plan, which does not pass this rule again.
-    // So its fingerprints are taken now.
+    // Take the fingerprints at the cache() call. A batch program may fill the entry later through
+    // an already planned DataFrame, which bypasses this rule.
     if (Driver.requestId().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
     }
@@ -100,8 +99,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     synchronized (REBUILD) {
       // Look again, because another statement may have replaced the entries meanwhile.
       List<Entry> entries = outdated(plan, cache);
-      // An entry can be computed from another one. So all are removed first, and the smaller plans
-      // come back first.
+      // Cache entries can depend on each other. So remove them all first, and add them back
+      // smallest plan first.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
       entries.sort(
           Comparator.comparingInt(entry -> PlanRewrite.nodes(entry.cached().plan()).size()));
@@ -121,8 +120,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the cache entries that the plan can use and that may be out of date. New entries count
-   * too, because their plans may hold old file lists.
+   * Returns the cache entries that match a part of the plan and whose source files have changed. An entry without recorded fingerprints counts as changed.
    */
   private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
     List<LogicalPlan> parts =
@@ -176,7 +174,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * Lists and hashes the files of a Hive table. Hive's reader has no file list that could be used.
+   * Lists and hashes the files of a Hive table, which has no FileIndex.
    */
   private long hash(CatalogTable table) {
     Configuration conf = session.sessionState().newHadoopConf();
@@ -214,7 +212,9 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     return sum;
   }
 
-  /** The hashes of files are added up, so the order of a listing does not matter. */
+  /**
+   * Hashes a file's path, size, modification time and partition. Callers sum these hashes, so the listing order does not matter.
+   */
   private static long hash(FileStatus file, int partition) {
     String text =
         file.getPath() + " " + file.getLen() + " " + file.getModificationTime() + " " + partition;

@@ -22,15 +22,11 @@ import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
 
 /**
- * Lets each statement see the files that exist when it begins.
+ * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
  *
- * <p>Spark lists the files of a table once and keeps the list in the plan. A session, and each of
- * its temporary views, would so not see what others write. After each analysis, this rule notes the
- * lists that are new. Before each execution, it refreshes all lists that are not known to be right.
+ * <p>Spark lists a table's files once, and keeps that FileIndex in the plan. Sessions and temporary views would therefore miss the writes of others. This rule records new lists after analysis, and refreshes stale ones before execution.
  *
- * <p>A list is known to be right if the table still has the same {@linkplain TableVersions
- * version}. Without a version, for example for files that are read by their path, it is right only
- * for the request that made it.
+ * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is no version, as for files read by path, the list is valid only for the request that made it.
  */
 public final class FreshFileLists extends Rule<LogicalPlan> {
   /**
@@ -40,8 +36,7 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
-   * The table's version when each file list was first made. The columns of the plan date from that
-   * version, even after the list was refreshed.
+   * The table's version when each file list was first made. A refresh updates the files but not the plan's columns, so this version tells whether the columns are current.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
@@ -75,7 +70,9 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
         : null;
   }
 
-  /** Returns whether the plan certainly has the table's current columns. */
+  /**
+   * Returns true if the table's version is unchanged since this plan was resolved, so its columns are current. False if unknown.
+   */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
     Version version = TableVersions.of(table, session);
     return version != null && version.name().equals(FIRST_VERSION.get(listOf(table)));
@@ -93,8 +90,8 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
       return node;
     }
     Version version = TableVersions.of(node, session);
-    // Trust only a version that is older than the operation. A newer one may come from a write that
-    // ended during the listing.
+    // Tag the list with the version only if that version predates this operation. Otherwise a write
+    // may have ended during the listing, and the list may lack its files.
     if (version != null && version.isOlderThan(Driver.operationStart())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
@@ -135,8 +132,7 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns a name for the current request; empty if there is none. The name changes after each
-   * write, because a script may read what it has just written.
+   * Returns the cache key for file lists without a table version: the request id and a write counter, so that a script sees its own writes. Empty if there is no request id.
    */
   private static String request() {
     String id = Driver.requestId();
@@ -144,8 +140,7 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Lists the files again, unless their folder is gone. Then it returns false and keeps the list: a
-   * read has to fail, as in plain Spark, and must not succeed without rows.
+   * Refreshes a file list. If its folder is gone, keeps the old list and returns false, so that a read fails as in plain Spark instead of returning no rows.
    */
   static boolean refresh(FileIndex list, SparkSession session) {
     if (list instanceof InMemoryFileIndex
@@ -163,7 +158,8 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     try {
       return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
     } catch (IOException error) {
-      // The file list may have other credentials. If the listing fails too, it reports the error.
+      // Assume that the folder exists: the FileIndex may have other credentials than this check. A
+      // real problem surfaces in the listing.
       return false;
     }
   }

@@ -21,12 +21,9 @@ import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Ignores a session's attempt to set a commit protocol to Spark's default, and tells the session
- * so.
+ * Ignores a session's attempt to set the commit protocol to Spark's default, and returns a warning.
  *
- * <p>Many programs make that setting, and they lose nothing, because the plug-in's protocols extend
- * Spark's. Any other protocol is refused, because the session would not get what it asks for. This
- * rule handles SQL, and {@link Call} handles the calls of Spark Connect.
+ * <p>Many programs set it out of habit, and the plug-in's protocols extend Spark's anyway. Any other value is refused. This rule handles SQL {@code SET}; {@link WarningServerCall} handles Spark Connect's Config requests.
  */
 public final class IgnoredSettings extends Rule<LogicalPlan> {
   private static final Logger LOG = LoggerFactory.getLogger(IgnoredSettings.class);
@@ -43,8 +40,7 @@ public final class IgnoredSettings extends Rule<LogicalPlan> {
   }
 
   /**
-   * Restores the plug-in's commit protocol in a session. The program of a batch can reset it with
-   * {@code conf.set}.
+   * Sets the plug-in's commit protocol again if a batch program has changed it to Spark's default with {@code conf.set}.
    */
   static void undo(SparkSession session) {
     SQLConf conf = session.sessionState().conf();

@@ -39,15 +39,16 @@ public final class JobFolder {
   private static final Pattern JOB_ID =
       Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
 
-  /** Folders of drivers that have crashed are removed after this time. */
+  /**
+   * The age after which another job's temporary folder counts as abandoned, and is deleted.
+   */
   private static final long ABANDONED_AFTER_MS = TimeUnit.DAYS.toMillis(7);
 
   private final FileSystem fs;
   private final Path path;
 
   /**
-   * A marker file that proves that nobody has deleted the job's folder. The committer does not
-   * mistake it for a result.
+   * A marker file, created when the job starts. If it is missing at commit time, somebody has deleted the job's folder.
    */
   private final Path mark;
 
@@ -114,7 +115,9 @@ public final class JobFolder {
     return true;
   }
 
-  /** Removes the folder, and {@code _temporary} if no other job has one there. */
+  /**
+   * Deletes this job's folder and abandoned folders of other jobs. Also deletes {@code _temporary} if it is then empty.
+   */
   public void remove() throws IOException {
     Path all = path.getParent();
     long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
@@ -169,7 +172,7 @@ public final class JobFolder {
         jobs.add(String.valueOf(number(name.substring(STAGING.length()))));
       }
     }
-    // Number 0 belongs to a Spark without the plug-in. Nothing is known about its job.
+    // _temporary/0 belongs to a Spark without the plug-in. Its job may still be running.
     return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
 

@@ -40,11 +40,9 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Runs a statement under its table locks, and then tells all servers what has changed. The locks
- * are released however the statement ends.
+ * Runs a statement while holding its table locks, and then gives the changed tables new versions. The locks are released even if the statement fails.
  *
- * <p>No deadlock is possible: locks are taken in the order of their names, and afterwards a
- * statement takes only the locks of its commits. A waiting statement can be cancelled.
+ * <p>Deadlocks are impossible, because table locks are taken in name order, and always before commit locks. A waiting statement can be cancelled.
  */
 public final class LockedCommand implements ExternalCommandRunner {
   private static final Logger LOG = LoggerFactory.getLogger(LockedCommand.class);
@@ -71,7 +69,9 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** The names of the locks that the statement needs; true for exclusive ones. */
   private final SortedMap<String, Boolean> needed = new TreeMap<>();
 
-  /** Tables whose columns, partitions or files the statement changes without a commit protocol. */
+  /**
+   * The tables that the statement changes outside of the commit protocol, for example by DDL. They get new versions afterwards.
+   */
   private final Set<TableIdentifier> changedTables = new HashSet<>();
 
   private final Set<Path> changedFolders = new HashSet<>();
@@ -107,13 +107,15 @@ public final class LockedCommand implements ExternalCommandRunner {
     changedFolders.add(folder);
   }
 
-  /** Notes that the statement needs an empty folder for a table, if the table does not exist. */
+  /**
+   * Records that the statement may create this table, so that leftovers of a crashed attempt are removed from its folder first.
+   */
   void creates(TableIdentifier table, Option<URI> location) {
     created.put(table, location);
   }
 
   /**
-   * Notes that the plan is right only while the table has its present folder, format and columns.
+   * Records the table's location, format and columns. The statement fails if they have changed by the time it has its locks.
    */
   void reliesOn(TableIdentifier table) {
     assumed.put(table, layout(table));
@@ -152,7 +154,9 @@ public final class LockedCommand implements ExternalCommandRunner {
     return key == null ? null : RUNNING.get(key);
   }
 
-  /** Fails if another server has taken a lock from this statement. */
+  /**
+   * Throws if another server has broken one of this statement's locks as expired.
+   */
   public void checkLocks() throws IOException {
     for (FileSystemLock lock : held) {
       lock.checkStillHeld();
@@ -240,8 +244,8 @@ public final class LockedCommand implements ExternalCommandRunner {
       Path folder =
           new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
       FileSystem fs = folder.getFileSystem(conf);
-      // An explicit location with a completed commit may belong to another table, so it is left
-      // alone.
+      // Do not clean an explicit LOCATION that has a _SUCCESS file: it may hold another table's
+      // data.
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
@@ -254,8 +258,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the folders of the changed tables. For a table that does not exist, it is the folder of
-   * a managed table.
+   * Returns the folder of each changed table. A table that does not exist yet gets its default location in the warehouse.
    */
   private Map<TableIdentifier, Path> folders() {
     Map<TableIdentifier, Path> folders = new HashMap<>();
@@ -271,8 +274,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Gives a managed table its first version, or removes the version of a dropped table. External
-   * tables get no version, because its files would lie in somebody else's folder.
+   * Creates the version marker of a managed table, or removes that of a dropped table. External tables get none, because the plug-in must not write next to their folders.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
@@ -340,7 +342,9 @@ public final class LockedCommand implements ExternalCommandRunner {
     void run() throws IOException, InterruptedException;
   }
 
-  /** Runs a wait that {@link #cancel} can interrupt. */
+  /**
+   * Runs a blocking action, and lets {@link #cancel} interrupt it.
+   */
   private static void await(Wait wait) {
     Thread thread = Thread.currentThread();
     String operation = Driver.operationId();

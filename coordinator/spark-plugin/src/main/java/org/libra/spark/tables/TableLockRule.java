@@ -35,13 +35,9 @@ import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds the locks that a statement needs and the tables that it changes, and wraps it in a {@link
- * LockedCommand}. So statements that replace, create or drop the same table run one after the
- * other.
+ * Finds the locks that a statement needs, and wraps the statement in a {@link LockedCommand}. Statements that replace, create or drop the same table then run one after the other.
  *
- * <p>Plain INSERTs need no lock: {@code JobFolderCommitProtocol} keeps them apart. Those into
- * partitions only wait for statements that replace the whole table, because Spark then drops
- * partitions from its catalog.
+ * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol} isolates it. An INSERT into a partitioned table takes a shared lock, because a concurrent overwrite drops partitions from the catalog.
  */
 public final class TableLockRule extends Rule<LogicalPlan> {
 
@@ -145,17 +141,14 @@ public final class TableLockRule extends Rule<LogicalPlan> {
     }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
-    // Spark demands an empty folder for a managed table, and for any table that must be new and
-    // gets rows.
+    // Spark requires an empty folder for a managed table, and for CREATE TABLE AS with a LOCATION.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
     }
   }
 
   /**
-   * Fails if a query reads files that {@code saveAsTable} would delete before it runs the query.
-   * Spark's own check misses subqueries and paths, and works for some formats only while the
-   * session keeps the table.
+   * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads. Spark's check misses subqueries, reads by path, and some uncached tables.
    */
   private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
     CatalogTable table = LockedCommand.table(name, session);

@@ -13,15 +13,11 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 
 /**
- * Stores the version of a table's files, for all Spark servers that share the table.
+ * Stores a table's version as empty marker files, which all Spark servers can see.
  *
- * <p>The version consists of the names of some empty files in {@code _libra/TABLE}, beside the
- * table's own folder. Each write changes these names. So a server needs only one listing to see
- * whether its list of the table's files is still right, and it depends on no other process.
+ * <p>The markers are in {@code _libra/TABLE}, next to the table's folder, and their names form the version. Each write replaces them. So one small listing tells a server whether its cached file list is still valid.
  *
- * <p>Only a {@link LockedCommand} creates the folder. Without the folder, servers do not cache the
- * file list, and writers record nothing. The file names begin with {@code _}, so that Spark ignores
- * them when a glob matches the folder. The plug-in of 48bcabc leaves out that underscore.
+ * <p>Only {@link LockedCommand} creates the folder. A table without it has no version, and its file list is not cached. Marker names start with {@code _}, so that Spark's globs ignore them; older plug-ins omit that underscore.
  */
 final class TableNotes {
   private static final String ALL = "_libra";
@@ -34,8 +30,7 @@ final class TableNotes {
   private static final String CHANGING = "changing-";
 
   /**
-   * A writer that is killed while it moves files leaves its marker file behind. After this time,
-   * the marker counts as part of the version.
+   * The age after which a "changing" marker counts as left behind by a killed writer, and no longer prevents caching.
    */
   private static final long ABANDONED_AFTER_MS = TimeUnit.HOURS.toMillis(1);
 
@@ -48,8 +43,7 @@ final class TableNotes {
   }
 
   /**
-   * Returns the existing notes about this folder and its parents. The parents matter because the
-   * folder can be a partition of a table.
+   * Returns the version markers of this folder and of its ancestors, where they exist. Ancestors matter because the folder may be a partition of a table.
    */
   static List<TableNotes> around(Path folder, Configuration conf) throws IOException {
     List<TableNotes> all = new ArrayList<>();
@@ -87,7 +81,9 @@ final class TableNotes {
     }
   }
 
-  /** Removes the notes about a table that is gone. */
+  /**
+   * Deletes the version markers of a dropped table.
+   */
   static void remove(Path table, Configuration conf) throws IOException {
     if (table.getParent() == null) {
       return;

@@ -6,8 +6,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import scala.Tuple2;
 
 /**
- * The settings with which programs share tables. A value in the server's own configuration stays,
- * unless it only names Spark's default commit protocol.
+ * Configures Spark for concurrent use of tables. Values that the operator has set are kept, except that Spark's default commit protocol is replaced by the plug-in's.
  */
 public final class TableSettings {
   /**
@@ -17,8 +16,7 @@ public final class TableSettings {
   private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
 
   /**
-   * True if all programs that write the tables of this catalog use this plug-in. Spark then keeps
-   * lists of files for as long as nobody writes. Otherwise it lists the files for each statement.
+   * The setting by which the operator promises that all writers of the catalog use this plug-in. If true, file lists are cached until the next write. Otherwise each statement lists the files.
    */
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
@@ -44,17 +42,23 @@ public final class TableSettings {
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
-  /** Returns whether the plug-in's protocol commits the writes of this server. */
+  /**
+   * Returns whether this server uses the plug-in's commit protocol.
+   */
   static boolean commitsWrites() {
     return commitsWrites;
   }
 
-  /** Returns whether lists of files are kept until somebody writes the table. */
+  /**
+   * Returns whether a table's file list is cached until the next write to the table.
+   */
   static boolean keepsFileLists() {
     return keepsFileLists;
   }
 
-  /** Returns whether other Spark servers can have the same tables. */
+  /**
+   * Returns whether this server uses a remote Hive metastore, which other Spark servers may share.
+   */
   static boolean sharesCatalog() {
     return sharesCatalog;
   }

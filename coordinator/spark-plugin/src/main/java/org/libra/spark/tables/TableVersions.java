@@ -24,7 +24,9 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
-/** Reads and changes the versions of tables. {@link TableNotes} stores them. */
+/**
+ * Reads and changes table versions. A version is a token that changes with each write, and so invalidates cached file lists. {@link TableVersionFiles} stores it.
+ */
 public final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
   private static final long MAX_TABLES = 100_000;
@@ -38,15 +40,16 @@ public final class TableVersions {
    */
   record Version(String name, long since, boolean coversAllFiles) {
     /**
-     * Returns whether this server saw the version before that time. Then a file list that was made
-     * later has all files of the version.
+     * Returns whether this server first saw the version before the given {@link System#nanoTime}.
      */
     boolean isOlderThan(long time) {
       return since - time < 0;
     }
   }
 
-  /** The last version of each folder. */
+  /**
+   * The latest version that this server has seen, by table folder.
+   */
   private static final Cache<Path, Version> SEEN =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
@@ -55,16 +58,14 @@ public final class TableVersions {
   private TableVersions() {}
 
   /**
-   * Returns the number of file changes that have ended on this server, also in tables without a
-   * version.
+   * Returns a counter of this server's finished writes, to tables with or without a version.
    */
   static long changes() {
     return CHANGES.get();
   }
 
   /**
-   * Returns the present version of the table that a node of a plan reads. Null if no version tells
-   * whether its files changed.
+   * Returns the current version of the table that a plan node reads. Null if the table has no reliable version, so that its files must be listed.
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
@@ -90,8 +91,7 @@ public final class TableVersions {
   }
 
   /**
-   * Returns the folder of the table that a node of a plan reads, if such a table can have a
-   * version; else null.
+   * Returns the folder of the managed table that a plan node reads. Null for other nodes, and if table versions are turned off.
    */
   static Path folder(LogicalPlan node) {
     if (!TableSettings.keepsFileLists()
@@ -153,13 +153,12 @@ public final class TableVersions {
     }
 
     /**
-     * Ends the change, whether it has succeeded or not. This never throws, because the rows are
-     * already in the table. If the new version cannot be written, the marker stays, and no server
-     * caches the file list.
+     * Writes new versions and removes the "changing" markers, even after a failed write. An I/O error is only logged, because the rows may already be committed; the leftover marker then prevents caching.
      */
     void end() {
       try {
-        // Look up the notes again, because a table may have got its first version meanwhile.
+        // Look up the version folders again: a table may have got its first version during the
+        // write.
         for (TableNotes notes : notes()) {
           notes.newVersion();
         }

@@ -12,13 +12,9 @@ import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.libra.spark.common.PlanRewrite;
 
 /**
- * Keeps users apart in Spark's cache.
+ * Keeps one user from getting another user's rows out of Spark's cache.
  *
- * <p>Spark finds cached rows by comparing plans, and replaces {@code current_user()} only
- * afterwards. So the rows that a view has for one user would be given to all others. This rule
- * replaces {@code current_user()}, {@code current_schema()} and the like before Spark looks into
- * its cache. Each user then has cached rows of their own. Views without such a function are still
- * cached once for all.
+ * <p>Spark looks up cached rows by plan before it evaluates {@code current_user()}, so all users of a cached view would get the first user's rows. This rule replaces {@code current_user()}, {@code current_schema()} and similar functions by literals before that lookup. Views without these functions are still cached only once.
  */
 public final class UserInPlan extends Rule<LogicalPlan> {
   private final SparkSession session;

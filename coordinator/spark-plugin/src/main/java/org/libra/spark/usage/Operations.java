@@ -52,8 +52,7 @@ public final class Operations extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * The rights that requests have lacked, until {@link #takeMissingRights} is called. Libra polls
-   * operations only while statements run, so it could miss the rights of short ones.
+   * The rights that users have lacked since the last {@link #takeMissingRights}. They are kept apart from the operations, because a short operation can end between two polls.
    */
   private static final Map<RequiredRight, Boolean> MISSING = RecentEntries.upTo(1_000);
 
@@ -66,8 +65,7 @@ public final class Operations extends SparkListener {
   private static Operation newest;
 
   /**
-   * Numbers all changes. It starts from the current time, so that its values are higher than those
-   * of an earlier process.
+   * The sequence number of the latest change. It starts from the current time, so that it keeps rising after a restart.
    */
   private static long changes = System.currentTimeMillis() * 1000;
 
@@ -190,7 +188,7 @@ public final class Operations extends SparkListener {
   /**
    * Reports the operations that have changed since an earlier report.
    *
-   * @param since the {@code next} of that report; 0 for all operations
+   * @param since the {@code nextCursor} of that report; 0 for all operations
    */
   public static OperationsReport changedSince(long since, SparkContext context) {
     return changedSince(since, runningTasks(context));
@@ -199,12 +197,11 @@ public final class Operations extends SparkListener {
   /**
    * Reports the operations that have changed since an earlier report.
    *
-   * @param tasks the number of running tasks of each operation that has some
+   * @param tasks the number of running tasks by operation id
    */
   static synchronized OperationsReport changedSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
-    // A number that this process has not reached comes from another process. Then all operations
-    // are reported.
+    // A cursor from the future must come from another server process. Then report all operations.
     long first = since > changes ? 0 : since;
     List<Operation> changed = new ArrayList<>();
     for (Operation operation = newest;
@@ -218,8 +215,8 @@ public final class Operations extends SparkListener {
       int before = operation.runningTasks;
       operations.put(operation.id, operation.report(tasks.getOrDefault(operation.id, 0)));
       if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
-        // The numbers of a running operation change without events. So it must be in the next
-        // report too, for every node that asks.
+        // The usage of a running operation grows even without events. Mark it as changed, so that
+        // the next report includes it too.
         operation.becomeNewest();
       }
     }
@@ -338,7 +335,8 @@ public final class Operations extends SparkListener {
     OperationsReport.Operation report(int tasks) {
       runningTasks = tasks;
       if (tasks == 0) {
-        // No task runs any more, although Spark may have dropped the events for their ends.
+        // The scheduler says that no task runs. Forget the tasks whose end events Spark has
+        // dropped.
         running.clear();
       }
       Usage usage = new Usage();
@@ -376,7 +374,9 @@ public final class Operations extends SparkListener {
       this.others = others;
     }
 
-    /** Returns null if the operation gets the lock at once, and so waits for nobody. */
+    /**
+     * Describes the wait for the operations report; null if no operation blocks this one.
+     */
     private OperationsReport.LockWait report() {
       Collection<String> ids = others.get();
       if (ids.isEmpty()) {

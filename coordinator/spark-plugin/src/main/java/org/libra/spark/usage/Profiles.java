@@ -147,7 +147,7 @@ public final class Profiles extends SparkListener {
     }
     List<Operator> operators = new ArrayList<>();
     for (SparkPlanGraphNode node : CollectionConverters.asJava(plan.nodes())) {
-      // A cluster is generated code that computes several operators at once, in the same stages.
+      // A cluster is a whole-stage codegen block. Its operators all run in the same stages.
       List<SparkPlanGraphNode> members =
           node instanceof SparkPlanGraphCluster cluster
               ? CollectionConverters.asJava(cluster.nodes())
@@ -191,7 +191,9 @@ public final class Profiles extends SparkListener {
     return rows;
   }
 
-  /** Returns null if the stage was skipped, has not begun, or is no longer known to Spark. */
+  /**
+   * Returns the profile of a stage; null if the stage was skipped, has not begun, or is no longer known to Spark.
+   */
   private static Stage stage(int id, AppStatusStore store) {
     StageData stage;
     try {

@@ -5,7 +5,9 @@ import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 
-/** The totals of what some tasks have consumed. This class is not thread-safe. */
+/**
+ * The summed resource usage of a set of tasks. This class is not thread-safe.
+ */
 public final class Usage {
   long coreMs;
   long readBytes;
