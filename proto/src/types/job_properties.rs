@@ -102,7 +102,7 @@ mod tests {
                 "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/ConnectInterceptor.java"
             ),
             include_str!(
-                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/common/Driver.java"
+                "../../../coordinator/spark-plugin/src/main/java/org/libra/spark/common/DriverContext.java"
             ),
         );
         let quoted = source.split('"').skip(1).step_by(2);

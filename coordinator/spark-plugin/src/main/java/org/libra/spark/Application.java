@@ -12,7 +12,7 @@ import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.launch.Coordinators;
+import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.protocol.ApplicationMessages.Report;
 import org.libra.spark.protocol.ApplicationMessages.Response;
 import org.slf4j.Logger;
@@ -54,19 +54,17 @@ public final class Application {
 
   private final String id;
 
-  /**
-   * A random id of this process. Libra may launch several processes for one application.
-   */
+  /** A random id of this process. Libra may launch several processes for one application. */
   private final String driver = UUID.randomUUID().toString();
 
   private final long patienceMs;
-  private final Coordinators coordinators;
+  private final CoordinatorClient coordinators;
   private volatile long lastAnswerMs = now();
   private volatile boolean hasStarted;
 
   private Application(String id, List<String> coordinators, long patienceMs) throws Exception {
     this.id = id;
-    this.coordinators = new Coordinators(coordinators, "");
+    this.coordinators = new CoordinatorClient(coordinators, "");
     this.patienceMs = patienceMs;
   }
 
@@ -74,7 +72,7 @@ public final class Application {
     long patienceMs = Long.parseLong(args[2]) * 1000;
     Application application = new Application(args[0], List.of(args[1].split(",")), patienceMs);
     if (!application.isWanted(
-        Report.starting(application.driver, System.getenv(Coordinators.SECRET)))) {
+        Report.starting(application.driver, System.getenv(CoordinatorClient.SECRET_ENV_VAR)))) {
       LOG.info("Libra does not want this driver: another one runs, or the session has ended");
       System.exit(0);
     }
@@ -108,7 +106,8 @@ public final class Application {
   }
 
   /**
-   * Starts the Spark Connect server and reports its address to Libra. If the start fails, reports the error and exits.
+   * Starts the Spark Connect server and reports its address to Libra. If the start fails, reports
+   * the error and exits.
    */
   private SparkSession serve() throws Exception {
     byte[] random = new byte[32];
@@ -135,7 +134,7 @@ public final class Application {
       Report ready =
           Report.ready(
               driver,
-              System.getenv(Coordinators.SECRET),
+              System.getenv(CoordinatorClient.SECRET_ENV_VAR),
               context.conf().get("spark.driver.host"),
               SparkConnectService$.MODULE$.localPort(),
               token,
@@ -195,7 +194,7 @@ public final class Application {
 
   private boolean isWanted(Report report) {
     Response answer = untilAnswered(report);
-    return answer != null && answer.wanted();
+    return answer != null && answer.mayContinue();
   }
 
   /**
@@ -232,9 +231,7 @@ public final class Application {
     }
   }
 
-  /**
-   * Sends a report once. Returns the first answer of a coordinator, or null if none answers.
-   */
+  /** Sends a report once. Returns the first answer of a coordinator, or null if none answers. */
   private Response ask(Report report) {
     return coordinators.post("/spark/applications/" + id, report, Response.class);
   }

@@ -25,7 +25,7 @@ import org.libra.spark.launch.BatchLog;
 import org.libra.spark.launch.BatchProgram;
 import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.launch.BatchWatchdog;
-import org.libra.spark.launch.Coordinators;
+import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.launch.FailureLines;
 import org.libra.spark.protocol.BatchMessages.Command;
 import org.libra.spark.protocol.BatchMessages.Download;
@@ -57,7 +57,8 @@ public final class BatchDriver {
   private static final String PARENT = "SPARK_LIBRA_PARENT";
 
   /**
-   * The file name of the plug-in's jar in the program's working directory. Do not change it: coordinators put it on the spark-submit command line.
+   * The file name of the plug-in's jar in the program's working directory. Do not change it:
+   * coordinators put it on the spark-submit command line.
    */
   private static final String PLUGIN = "libra-spark-pools.jar";
 
@@ -65,7 +66,8 @@ public final class BatchDriver {
   private static final String JAVA_OPTIONS = "SPARK_SUBMIT_OPTS";
 
   /**
-   * How long a new driver waits for permission to run the batch. If no coordinator answers in time, the driver exits and Libra launches another one.
+   * How long a new driver waits for permission to run the batch. If no coordinator answers in time,
+   * the driver exits and Libra launches another one.
    */
   private static final long ADMISSION_WITHIN_MS = TimeUnit.MINUTES.toMillis(10);
 
@@ -73,7 +75,8 @@ public final class BatchDriver {
   private static final long REPORT_WITHIN_MS = TimeUnit.DAYS.toMillis(7);
 
   /**
-   * How long the driver tries to replicate the log to all assigned coordinators before it reports the program's end. After that, one replica is enough.
+   * How long the driver tries to replicate the log to all assigned coordinators before it reports
+   * the program's end. After that, one replica is enough.
    */
   private static final long COPY_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
 
@@ -95,7 +98,7 @@ public final class BatchDriver {
   private final Path folder = Path.of("").toAbsolutePath();
   private final String path;
   private final String name;
-  private final Coordinators coordinators;
+  private final CoordinatorClient coordinators;
   private final BatchLog log;
   private final CountDownLatch isDone = new CountDownLatch(1);
   private final BatchWatchdog watchdog;
@@ -110,11 +113,12 @@ public final class BatchDriver {
     List<String> next = List.of(id, String.join(",", addresses), name);
     watchdog =
         isReplacement
-            ? BatchWatchdog.none()
+            ? BatchWatchdog.noOp()
             : BatchWatchdog.start(
                 folder, plugin() + ":" + sparkHome() + "/jars/*", BatchDriver.class, next);
     coordinators =
-        new Coordinators(addresses, System.getenv().getOrDefault(Coordinators.SECRET, ""));
+        new CoordinatorClient(
+            addresses, System.getenv().getOrDefault(CoordinatorClient.SECRET_ENV_VAR, ""));
     log = new BatchLog(BatchProgram.logFile(folder), path, coordinators);
   }
 
@@ -134,7 +138,7 @@ public final class BatchDriver {
       driver.watchdog.stop();
       System.exit(0);
     }
-    if (!admission.wanted()) {
+    if (!admission.mayContinue()) {
       LOG.info(
           "Libra does not want this driver: another one runs the batch, or the batch has ended");
       driver.stop();
@@ -145,7 +149,7 @@ public final class BatchDriver {
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
     driver.inBackground("libra-log", driver::copyLog);
     driver.inBackground("libra-reports", driver::reportUntilEnd);
-    driver.run(admission.submit());
+    driver.run(admission.submitCommand());
     driver.isDone.countDown();
     System.exit(0);
   }
@@ -174,7 +178,7 @@ public final class BatchDriver {
       if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
-        if (answer != null && answer.wanted()) {
+        if (answer != null && answer.mayContinue()) {
           log.updateFrom(answer);
           Clock.sleep(LOG_PAUSE_MS);
           continue;
@@ -182,7 +186,7 @@ public final class BatchDriver {
       }
 
       Response answer = send(report("ended", end));
-      isWanted = answer == null || answer.wanted();
+      isWanted = answer == null || answer.mayContinue();
       if (isWanted) {
         if (answer != null) {
           log.updateFrom(answer);
@@ -220,12 +224,12 @@ public final class BatchDriver {
       download(file, work.resolve(file.name()));
     }
     Path conf = BatchProgram.writeConf(folder, submit.conf());
-    for (String note : submit.notes()) {
+    for (String note : submit.initialLogLines()) {
       BatchProgram.appendToLog(folder, note);
     }
     Map<String, String> environment = new TreeMap<>(submit.environment());
     environment.put("SPARK_HOME", sparkHome());
-    BatchFiles files = new BatchFiles(work, submit.command());
+    BatchFiles files = new BatchFiles(work, submit.arguments());
     List<String> missing = isStopped ? List.of() : files.placeLocalFiles();
     if (!missing.isEmpty()) {
       List<String> fetch =
@@ -235,7 +239,7 @@ public final class BatchDriver {
       BatchProgram.runSetupCommand(folder, fetch, environment, () -> isStopped);
     }
     List<String> command = sparkSubmit(conf, files.arguments());
-    environment.put(BatchAgent.USER, submit.conf().getOrDefault(BatchExtensions.USER, ""));
+    environment.put(BatchAgent.USER_ENV_VAR, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
     environment.put(JAVA_OPTIONS, options + " " + BatchAgent.writeJar(folder.resolve("agent.jar")));
@@ -293,7 +297,6 @@ public final class BatchDriver {
    * The result of the program.
    *
    * @param exitCode null if the process vanished without an exit code
-   *
    * @param error the error lines; null after a success
    */
   private record Outcome(Integer exitCode, List<String> error) {}
@@ -314,7 +317,7 @@ public final class BatchDriver {
       // The report is a long poll of up to two seconds, so this loop does not spin.
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
       log.updateFrom(answer);
-      if (answer.stop() || !answer.wanted()) {
+      if (answer.mustStopProgram() || !answer.mayContinue()) {
         stop();
       }
       Clock.sleep(LOG_PAUSE_MS);
@@ -353,7 +356,8 @@ public final class BatchDriver {
   }
 
   /**
-   * The shutdown hook: stops the program, and waits until its end is reported. If the JVM is killed first, a replacement driver reports the end.
+   * The shutdown hook: stops the program, and waits until its end is reported. If the JVM is killed
+   * first, a replacement driver reports the end.
    */
   private void stopOnSignal() {
     if (isDone.getCount() == 0) {

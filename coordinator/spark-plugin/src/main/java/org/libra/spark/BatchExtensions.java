@@ -63,9 +63,7 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     }
   }
 
-  /**
-   * Records the tables that a plan reads and writes, for Libra's query history.
-   */
+  /** Records the tables that a plan reads and writes, for Libra's query history. */
   private static final class UsedTables extends Rule<LogicalPlan> {
     private final SparkSession session;
 

@@ -11,7 +11,8 @@ import org.libra.spark.launch.BatchListener;
 import org.libra.spark.launch.ExecutorOutput;
 
 /**
- * The Spark plug-in that runs inside the user's batch program. It is listed in {@code spark.plugins.defaultList}, so the program's own {@code spark.plugins} setting cannot remove it.
+ * The Spark plug-in that runs inside the user's batch program. It is listed in {@code
+ * spark.plugins.defaultList}, so the program's own {@code spark.plugins} setting cannot remove it.
  */
 public final class BatchPlugin implements SparkPlugin {
   private static final String EXTENSIONS = "spark.sql.extensions";

@@ -9,9 +9,9 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.calls.CallsFromLibra;
+import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.calls.PushedState;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
@@ -62,18 +62,20 @@ final class ConnectInterceptor implements ServerInterceptor {
       Metadata.Key.of(Protocol.CANCEL_JOBS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   /**
-   * The header with the minimum revision of pools and grants that a statement needs. See {@link PushedState}.
+   * The header with the minimum revision of pools and grants that a statement needs. See {@link
+   * PushedState}.
    */
   private static final Metadata.Key<String> REVISION =
       Metadata.Key.of(Protocol.REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   private static final Metadata.Key<String> BEHIND =
-      Metadata.Key.of(Protocol.BEHIND_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.OUTDATED_REVISION_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
   private static final String POOL = "spark.scheduler.pool";
-  private static final String GROUP = Driver.JOB_GROUP_PROPERTY;
+  private static final String GROUP = DriverContext.JOB_GROUP_PROPERTY;
 
   /**
-   * The local properties that Spark 4 sets for its own jobs. The coordinator's Rust code has a copy of this list.
+   * The local properties that Spark 4 sets for its own jobs. The coordinator's Rust code has a copy
+   * of this list.
    */
   private static final List<String> JOB_PROPERTIES =
       List.of(
@@ -105,15 +107,15 @@ final class ConnectInterceptor implements ServerInterceptor {
   @Override
   public <Q, A> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
-    if (Driver.hasStopped()) {
-      call.close(Driver.CONTEXT_STOPPED, new Metadata());
+    if (DriverContext.hasStopped()) {
+      call.close(DriverContext.CONTEXT_STOPPED, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
-    if (headers.containsKey(CallsFromLibra.HEADER)) {
-      return CallsFromLibra.answer(call, headers.get(CallsFromLibra.HEADER));
+    if (headers.containsKey(CoordinatorCallHandler.HEADER)) {
+      return CoordinatorCallHandler.answer(call, headers.get(CoordinatorCallHandler.HEADER));
     }
     String revision = headers.get(REVISION);
-    if (revision != null && isBehind(revision)) {
+    if (revision != null && isOutdated(revision)) {
       Metadata trailers = new Metadata();
       trailers.put(BEHIND, "1");
       call.close(
@@ -124,7 +126,8 @@ final class ConnectInterceptor implements ServerInterceptor {
     String user = headers.get(USER);
     Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
-    IgnoredSettings.Call<Q, A> notingCall = new IgnoredSettings.Call<>(call);
+    IgnoredSettings.WarningServerCall<Q, A> notingCall =
+        new IgnoredSettings.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private String operation;
       private boolean isRefused;
@@ -191,14 +194,12 @@ final class ConnectInterceptor implements ServerInterceptor {
     };
   }
 
-  private static boolean isBehind(String revision) {
+  private static boolean isOutdated(String revision) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    return context.isDefined() && PushedState.isBehind(revision, context.get());
+    return context.isDefined() && PushedState.isOutdated(revision, context.get());
   }
 
-  /**
-   * Cancels the running and future Spark jobs of an operation, and its wait for a table lock.
-   */
+  /** Cancels the running and future Spark jobs of an operation, and its wait for a table lock. */
   private static void cancel(String operation) {
     LockedCommand.cancel(operation);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
@@ -233,12 +234,14 @@ final class ConnectInterceptor implements ServerInterceptor {
       context
           .get()
           .setLocalProperty(
-              Driver.OPERATION_START_PROPERTY, isCall ? String.valueOf(System.nanoTime()) : null);
+              DriverContext.OPERATION_START_PROPERTY,
+              isCall ? String.valueOf(System.nanoTime()) : null);
     }
   }
 
   /**
-   * Removes {@link #JOB_PROPERTIES} from the server's SparkConf. Otherwise each new session, and each {@code RESET}, would copy them from there.
+   * Removes {@link #JOB_PROPERTIES} from the server's SparkConf. Otherwise each new session, and
+   * each {@code RESET}, would copy them from there.
    */
   private static void forget(SparkConf conf) {
     for (String key : JOB_PROPERTIES) {

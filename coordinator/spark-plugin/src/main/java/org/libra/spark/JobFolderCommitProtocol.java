@@ -68,9 +68,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private final String table;
   private final boolean replacesPartitions;
 
-  /**
-   * The folders whose old files an OVERWRITE deletes at commit time.
-   */
+  /** The folders whose old files an OVERWRITE deletes at commit time. */
   private final transient List<Path> replaced = new ArrayList<>();
 
   /**
@@ -79,14 +77,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private transient FileOutputCommitter committer;
 
-  /**
-   * The commit lock that is shared with other Spark servers. Null outside of a commit.
-   */
+  /** The commit lock that is shared with other Spark servers. Null outside of a commit. */
   private transient FileSystemLock lock;
 
-  /**
-   * Spark calls this constructor by reflection for each write job.
-   */
+  /** Spark calls this constructor by reflection for each write job. */
   public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
     super(jobId, path, dynamicPartitionOverwrite);
     this.jobId = jobId;
@@ -127,7 +121,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       // the table. So delete the old files now, as plain Spark does.
       for (Path folder : replaced) {
         beforeStep();
-        TableVersions.change(
+        TableVersions.runAndBumpVersions(
             Set.of(folder),
             conf,
             () -> orThrow(() -> folder.getFileSystem(conf).delete(folder, true)));
@@ -136,7 +130,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     // Give the job its own _temporary/N folder, and keep Hadoop from deleting those of other jobs.
     // Executors read these settings too.
-    conf.setInt(FOLDER_NUMBER, JobFolder.number(jobId));
+    conf.setInt(FOLDER_NUMBER, JobFolder.folderNumber(jobId));
     conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, true);
     // Force commit algorithm 1. With algorithm 2, tasks publish their files early, and an OVERWRITE
     // would delete them with the old files.
@@ -152,7 +146,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
     if (committer == null) {
       beforeStep();
-      TableVersions.change(
+      TableVersions.runAndBumpVersions(
           changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
       return;
     }
@@ -174,19 +168,20 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     if (command != null && command.createsTableIn(new Path(table))) {
       // CREATE TABLE AS: keep the job's folder until the table is in the catalog. If the server
       // dies before that, the folder tells a retry that it may delete the files.
-      command.atEnd(() -> removeFolders(job));
+      command.runAtEnd(() -> removeFolders(job));
     } else {
       removeFolders(job);
     }
   }
 
   /**
-   * Takes the commit lock in the table's folder. It also excludes Spark servers that write to this folder through another catalog.
+   * Takes the commit lock in the table's folder. It also excludes Spark servers that write to this
+   * folder through another catalog.
    */
   private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
     try {
       return FileSystemLock.take(
-          table, files(job), new Path(table, JobFolder.PARENT_NAME), isExclusive);
+          table, files(job), new Path(table, JobFolder.TEMPORARY_FOLDER), isExclusive);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     } catch (InterruptedException error) {
@@ -206,12 +201,13 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       if (mode == SaveMode.Ignore) {
         return;
       }
-      throw Errors.unchecked((Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
+      throw Errors.throwUnchecked(
+          (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
     }
     if (mode == SaveMode.Overwrite && replaced.isEmpty()) {
       replaced.add(root);
     }
-    TableVersions.change(
+    TableVersions.runAndBumpVersions(
         changedFolders(tasks),
         job.getConfiguration(),
         () -> {
@@ -330,7 +326,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     if (committer == null) {
       // Tasks of an unknown committer may already have published files. Give the table a new
       // version, so that readers list its files again.
-      TableVersions.change(
+      TableVersions.runAndBumpVersions(
           Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
     } else {
       removeFolders(job);
@@ -356,7 +352,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       if (replacesPartitions) {
         // A dynamic partition overwrite uses the table's _temporary folder only for its lock.
         // Remove that folder if it is empty now.
-        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.PARENT_NAME));
+        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));
       }
     } catch (IOException error) {
       LOG.warn("cannot remove the temporary files of a write to {}", table, error);

@@ -10,24 +10,22 @@ import org.libra.spark.rights.KeepOwner;
 import org.libra.spark.rights.ProcedureCheck;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.rights.SchemaOwner;
-import org.libra.spark.rights.VisibleTables;
-import org.libra.spark.tables.ForgetOldTables;
-import org.libra.spark.tables.ForgetStoredFunctions;
-import org.libra.spark.tables.FreshCachedRows;
-import org.libra.spark.tables.FreshFileLists;
+import org.libra.spark.rights.TableListFilter;
 import org.libra.spark.tables.IgnoredSettings;
+import org.libra.spark.tables.InlineCurrentUser;
+import org.libra.spark.tables.InvalidateCatalogFunctions;
+import org.libra.spark.tables.InvalidateStaleTables;
+import org.libra.spark.tables.RefreshFileLists;
+import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.tables.SaveModeAtCommit;
 import org.libra.spark.tables.TableLockRule;
 import org.libra.spark.tables.TableSettings;
-import org.libra.spark.tables.UserInPlan;
 import org.libra.spark.usage.Operations;
 import org.libra.spark.usage.Profiles;
 import scala.Option;
 import scala.runtime.BoxedUnit;
 
-/**
- * Installs the plug-in's analyzer rules, listeners and static settings in Spark.
- */
+/** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
 final class LibraExtensions {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
 
@@ -69,7 +67,7 @@ final class LibraExtensions {
     Operations.startListening(context);
     Profiles.startListening(context);
     extensions.injectParser(
-        (session, parser) -> GrantStatements.addTo(parser, (SparkSession) session));
+        (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
     extensions.injectCheckRule(
         session ->
             plan -> {
@@ -79,7 +77,7 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new FileQueryCheck());
     extensions.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
-    extensions.injectPostHocResolutionRule(session -> new VisibleTables((SparkSession) session));
+    extensions.injectPostHocResolutionRule(session -> new TableListFilter((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
     shareTables(extensions);
   }
@@ -95,7 +93,9 @@ final class LibraExtensions {
   }
 
   /**
-   * Puts the old class name {@link PoolInterceptor} into the interceptor setting, because older coordinators detect the plug-in by that name. Spark has already loaded its interceptors, so it is not affected.
+   * Puts the old class name {@link PoolInterceptor} into the interceptor setting, because older
+   * coordinators detect the plug-in by that name. Spark has already loaded its interceptors, so it
+   * is not affected.
    */
   private static void showEarlierName(SparkConf conf) {
     if (conf.contains(INTERCEPTORS)) {
@@ -123,7 +123,8 @@ final class LibraExtensions {
   }
 
   /**
-   * Installs the rules for concurrent use of tables: table locks, and refreshes of cached metadata and rows.
+   * Installs the rules for concurrent use of tables: table locks, and refreshes of cached metadata
+   * and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
@@ -133,15 +134,18 @@ final class LibraExtensions {
     extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());
     extensions.injectHintResolutionRule(
-        session -> new ForgetStoredFunctions((SparkSession) session));
-    extensions.injectHintResolutionRule(session -> new ForgetOldTables((SparkSession) session));
+        session -> new InvalidateCatalogFunctions((SparkSession) session));
+    extensions.injectHintResolutionRule(
+        session -> new InvalidateStaleTables((SparkSession) session));
     extensions.injectPostHocResolutionRule(
-        session -> FreshFileLists.afterAnalysis((SparkSession) session));
+        session -> RefreshFileLists.afterAnalysis((SparkSession) session));
     extensions.injectPlanNormalizationRule(
-        session -> FreshFileLists.beforeExecution((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new UserInPlan((SparkSession) session));
+        session -> RefreshFileLists.beforeExecution((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new InlineCurrentUser((SparkSession) session));
     // This rule comes last, because it needs the plan in the form in which Spark's cache compares
     // it.
-    extensions.injectPlanNormalizationRule(session -> new FreshCachedRows((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new RefreshStaleCacheEntries((SparkSession) session));
   }
 }

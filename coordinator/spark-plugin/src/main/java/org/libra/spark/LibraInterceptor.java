@@ -23,7 +23,7 @@ public class LibraInterceptor implements ServerInterceptor {
 
   /** Spark calls this once, when the Connect server starts. */
   public LibraInterceptor() {
-    String mismatch = SparkVersion.mismatch().orElse(null);
+    String mismatch = SparkVersion.mismatchMessage().orElse(null);
     delegate = mismatch == null ? new ConnectInterceptor() : refuseAll(mismatch);
   }
 
@@ -40,7 +40,7 @@ public class LibraInterceptor implements ServerInterceptor {
       public <Q, A> ServerCall.Listener<Q> interceptCall(
           ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
         call.close(
-            Status.FAILED_PRECONDITION.withDescription(Protocol.MISMATCH_PREFIX + reason),
+            Status.FAILED_PRECONDITION.withDescription(Protocol.VERSION_MISMATCH_PREFIX + reason),
             new Metadata());
         return new ServerCall.Listener<Q>() {};
       }

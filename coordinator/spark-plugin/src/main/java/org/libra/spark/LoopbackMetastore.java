@@ -6,9 +6,12 @@ import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkClasses;
 
 /**
- * Runs a Hive metastore that listens only on 127.0.0.1. {@code libra dev} starts it with the metastore's usual arguments.
+ * Runs a Hive metastore that listens only on 127.0.0.1. {@code libra dev} starts it with the
+ * metastore's usual arguments.
  *
- * <p>The metastore in Spark's jars has no authentication, and always binds to 0.0.0.0. So this class first redirects that wildcard address to 127.0.0.1. It needs {@code --add-opens=java.base/java.net=ALL-UNNAMED}.
+ * <p>The metastore in Spark's jars has no authentication, and always binds to 0.0.0.0. So this
+ * class first redirects that wildcard address to 127.0.0.1. It needs {@code
+ * --add-opens=java.base/java.net=ALL-UNNAMED}.
  */
 public final class LoopbackMetastore {
 

@@ -9,7 +9,8 @@ import org.libra.spark.tables.TableVersions;
 import scala.collection.immutable.Seq;
 
 /**
- * The commit protocol for streaming file sinks. Each commit gives the table a new version, so that all servers refresh their cached file lists.
+ * The commit protocol for streaming file sinks. Each commit gives the table a new version, so that
+ * all servers refresh their cached file lists.
  */
 public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
   private static final long serialVersionUID = 1;
@@ -17,9 +18,7 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
   private final String jobId;
   private final String table;
 
-  /**
-   * Spark calls this constructor by reflection for each micro-batch.
-   */
+  /** Spark calls this constructor by reflection for each micro-batch. */
   public StreamCommitProtocol(String jobId, String path) {
     super(jobId, path);
     this.jobId = jobId;
@@ -35,7 +34,7 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
 
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
-    TableVersions.change(
+    TableVersions.runAndBumpVersions(
         Set.of(new Path(table)), job.getConfiguration(), () -> super.commitJob(job, tasks));
   }
 }

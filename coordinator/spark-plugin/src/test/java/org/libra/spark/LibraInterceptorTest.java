@@ -11,10 +11,10 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.calls.CallsFromLibra;
+import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.protocol.Hello;
+import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.StateUpdate;
@@ -44,8 +44,9 @@ class LibraInterceptorTest {
   void everyCoordinatorHearsTheProtocolVersionButOnlyOneWithThatVersionIsServed()
       throws IOException {
     for (String version : List.of("1", "2")) {
-      Hello hello = Json.read(ask(version).get(0), Hello.class);
-      assertEquals(new Hello(1, SparkVersion.running(), Protocol.FEATURES), hello);
+      HandshakeResponse hello = Json.read(ask(version).get(0), HandshakeResponse.class);
+      assertEquals(
+          new HandshakeResponse(1, SparkVersion.runtimeVersion(), Protocol.FEATURES), hello);
     }
     assertEquals("[]", ask("1", Protocol.MISSING_RIGHTS_KEY).get(0));
     assertEquals(
@@ -63,7 +64,7 @@ class LibraInterceptorTest {
     Operations.takeMissingRights();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
-    headers.put(CallsFromLibra.HEADER, version);
+    headers.put(CoordinatorCallHandler.HEADER, version);
     ConfigRequest.Builder request = ConfigRequest.newBuilder();
     request.getOperationBuilder().getGetOptionBuilder().addAllKeys(List.of(keys));
     ServerCall.Listener<Object> listener =

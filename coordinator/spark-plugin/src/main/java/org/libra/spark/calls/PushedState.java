@@ -15,7 +15,6 @@ public final class PushedState {
    * A position in the coordinators' Raft log. Revisions are ordered by clock, then by index.
    *
    * @param clock the time of the change, in milliseconds since the Unix epoch
-   *
    * @param index the index of the log entry
    */
   private record Revision(long clock, long index) {
@@ -39,31 +38,30 @@ public final class PushedState {
 
   private static volatile Revision revision = Revision.NONE;
 
-  /**
-   * The SparkContext in which the pools were last installed.
-   */
+  /** The SparkContext in which the pools were last installed. */
   private static volatile SparkContext context;
 
   private PushedState() {}
 
   /**
-   * Returns true if Libra must push its state again: this server's revision is older than the required one, or the SparkContext was replaced.
+   * Returns true if Libra must push its state again: this server's revision is older than the
+   * required one, or the SparkContext was replaced.
    */
-  public static boolean isBehind(String named, SparkContext present) {
-    return context != present || revision.isBefore(Revision.parse(named));
+  public static boolean isOutdated(String requiredRevision, SparkContext currentContext) {
+    return context != currentContext || revision.isBefore(Revision.parse(requiredRevision));
   }
 
   /**
    * Applies a pushed state, unless this server already has a later one. Returns the revision that
    * the server has now.
    */
-  static synchronized String update(StateUpdate state, SparkContext present) {
+  static synchronized String update(StateUpdate state, SparkContext currentContext) {
     Revision sent = Revision.parse(state.revision());
-    if (context != present || revision.isBefore(sent)) {
-      SchedulerPools.update(state.pools(), present);
+    if (context != currentContext || revision.isBefore(sent)) {
+      SchedulerPools.update(state.pools(), currentContext);
       Grants.update(state.rights());
       revision = sent;
-      context = present;
+      context = currentContext;
     }
     return revision.toString();
   }

@@ -31,7 +31,8 @@ final class SchedulerPools {
   }
 
   /**
-   * Adds a pool, or replaces the pool of the same name and moves its jobs over. Spark has no way to change the weight of an existing pool.
+   * Adds a pool, or replaces the pool of the same name and moves its jobs over. Spark has no way to
+   * change the weight of an existing pool.
    */
   private static void replace(Pool root, Pool pool) {
     Schedulable old = root.schedulableNameToSchedulable().get(pool.name());

@@ -42,12 +42,10 @@ public final class Errors {
    * throw Errors.of(…)}.
    */
   public static RuntimeException of(String errorClass, String sqlState, String message) {
-    return unchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
+    return throwUnchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
   }
 
-  /**
-   * Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException.
-   */
+  /** Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException. */
   public static void closeCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
     ErrorInfo info =
@@ -84,7 +82,7 @@ public final class Errors {
 
   /** Throws a checked exception without declaring it, as Scala code does. */
   @SuppressWarnings("unchecked")
-  public static <E extends Exception> RuntimeException unchecked(Exception error) throws E {
+  public static <E extends Exception> RuntimeException throwUnchecked(Exception error) throws E {
     throw (E) error;
   }
 }

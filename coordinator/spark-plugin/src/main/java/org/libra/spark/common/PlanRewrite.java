@@ -8,7 +8,8 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.runtime.AbstractPartialFunction;
 
 /**
- * Adapts a Java lambda to the Scala PartialFunction that Spark's tree transformations take. The lambda returns its argument to leave a node unchanged.
+ * Adapts a Java lambda to the Scala PartialFunction that Spark's tree transformations take. The
+ * lambda returns its argument to leave a node unchanged.
  */
 public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
   private final UnaryOperator<T> rewrite;
@@ -18,7 +19,7 @@ public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
   }
 
   /** Returns all nodes of a plan and of its subqueries. */
-  public static List<LogicalPlan> nodes(LogicalPlan plan) {
+  public static List<LogicalPlan> allNodes(LogicalPlan plan) {
     return CollectionConverters.asJava(
         plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(node -> node)));
   }

@@ -8,12 +8,11 @@ import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 
 /**
- * Inspects the current thread's stack to find out which Spark code has called a rule. Spark has no API for that.
+ * Inspects the current thread's stack to find out which Spark code has called a rule. Spark has no
+ * API for that.
  */
 public final class CallStack {
-  /**
-   * A Spark method to look for on the stack. A unit test checks that each such method exists.
-   */
+  /** A Spark method to look for on the stack. A unit test checks that each such method exists. */
   record Frame(Class<?> type, String method) {
     private boolean isOnStack() {
       return has(type.getName()::equals, (name, called) -> called.equals(method));
@@ -53,7 +52,8 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code refreshTable}.
+   * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code
+   * refreshTable}.
    *
    * @param commands selects the commands to look for, by simple class name
    */

@@ -11,7 +11,8 @@ import java.util.Map;
 import scala.Product;
 
 /**
- * Creates and copies Spark's case classes by reflection, because their constructors differ between Spark versions.
+ * Creates and copies Spark's case classes by reflection, because their constructors differ between
+ * Spark versions.
  */
 public final class CaseClass {
   private CaseClass() {}

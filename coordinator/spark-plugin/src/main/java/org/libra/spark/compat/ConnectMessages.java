@@ -3,7 +3,8 @@ package org.libra.spark.compat;
 import java.util.Set;
 
 /**
- * Full protobuf names of the Spark Connect messages that need special rights. A unit test checks that each one exists in Spark.
+ * Full protobuf names of the Spark Connect messages that need special rights. A unit test checks
+ * that each one exists in Spark.
  */
 public final class ConnectMessages {
   /**
@@ -19,10 +20,8 @@ public final class ConnectMessages {
           "spark.connect.ScalarScalaUDF",
           "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
 
-  /**
-   * ML commands that load or save a model in the folder given by their {@code path} field.
-   */
-  public static final Set<String> MODEL_FILES =
+  /** ML commands that load or save a model in the folder given by their {@code path} field. */
+  public static final Set<String> ML_MODEL_FILE_COMMANDS =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 
   /** The message for pipelines. A pipeline changes tables without a plan that could be checked. */

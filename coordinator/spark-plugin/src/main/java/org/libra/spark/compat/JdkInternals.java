@@ -11,7 +11,8 @@ public final class JdkInternals {
   private JdkInternals() {}
 
   /**
-   * Adds a variable to what {@link System#getenv} returns. Needs {@code --add-opens} for {@code java.base/java.util}.
+   * Adds a variable to what {@link System#getenv} returns. Needs {@code --add-opens} for {@code
+   * java.base/java.util}.
    */
   @SuppressWarnings("unchecked")
   public static void setEnvironmentVariable(String name, String value)
@@ -21,7 +22,8 @@ public final class JdkInternals {
   }
 
   /**
-   * Makes sockets that bind to 0.0.0.0 bind to this address instead. Needs {@code --add-opens} for {@code java.base/java.net}.
+   * Makes sockets that bind to 0.0.0.0 bind to this address instead. Needs {@code --add-opens} for
+   * {@code java.base/java.net}.
    */
   public static void setWildcardAddress(InetAddress address) throws ReflectiveOperationException {
     Object addresses = field(InetAddress.class, "impl").get(null);

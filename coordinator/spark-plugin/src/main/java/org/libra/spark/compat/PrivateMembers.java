@@ -16,7 +16,8 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Accesses private fields and methods of Spark by reflection. A unit test checks that each one exists.
+ * Accesses private fields and methods of Spark by reflection. A unit test checks that each one
+ * exists.
  */
 public final class PrivateMembers {
   private PrivateMembers() {}
@@ -51,7 +52,8 @@ public final class PrivateMembers {
   }
 
   /**
-   * Registers a client's UDF in the planner's session. Spark's public API can do that only during a client's request.
+   * Registers a client's UDF in the planner's session. Spark's public API can do that only during a
+   * client's request.
    */
   public static void registerFunction(
       SparkConnectPlanner planner, CommonInlineUserDefinedFunction function)

@@ -9,7 +9,8 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Reads and sets a session's SQL search path ({@code SET PATH}). Each entry is a multi-part schema name. An empty entry means the current schema.
+ * Reads and sets a session's SQL search path ({@code SET PATH}). Each entry is a multi-part schema
+ * name. An empty entry means the current schema.
  *
  * <p>This class uses reflection, because Spark 4.1 has no search path.
  */

@@ -11,9 +11,7 @@ import java.util.Set;
  * no package, unless the comment says so.
  */
 public final class SparkClasses {
-  /**
-   * Commands that create a table. In append mode they may write to an existing one instead.
-   */
+  /** Commands that create a table. In append mode they may write to an existing one instead. */
   public static final Set<String> CREATE_TABLE =
       Set.of(
           "CreateDataSourceTableAsSelectCommand",
@@ -22,16 +20,15 @@ public final class SparkClasses {
           "CreateTableCommand",
           "SaveAsV1TableCommand");
 
-  /**
-   * Commands that rename, drop or truncate a table. They need an exclusive lock on it.
-   */
-  public static final Set<String> EXCLUSIVE_TABLE_CHANGES =
+  /** Commands that rename, drop or truncate a table. They need an exclusive lock on it. */
+  public static final Set<String> EXCLUSIVE_LOCK_COMMANDS =
       Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
 
   /**
-   * Commands that change a table under a shared lock, so they can run concurrently with INSERTs and with each other.
+   * Commands that change a table under a shared lock, so they can run concurrently with INSERTs and
+   * with each other.
    */
-  public static final Set<String> SHARED_TABLE_CHANGES =
+  public static final Set<String> SHARED_LOCK_COMMANDS =
       Set.of(
           "AlterTableAddColumnsCommand",
           "AlterTableAddPartitionCommand",
@@ -51,9 +48,7 @@ public final class SparkClasses {
    */
   public static final String HIVE_INSERT = "InsertIntoHiveTable";
 
-  /**
-   * The command for INSERT OVERWRITE DIRECTORY in Hive format. It also moves its files itself.
-   */
+  /** The command for INSERT OVERWRITE DIRECTORY in Hive format. It also moves its files itself. */
   public static final String HIVE_INSERT_DIRECTORY = "InsertIntoHiveDirCommand";
 
   /** Nodes and expressions that run code of a user. */
@@ -84,9 +79,7 @@ public final class SparkClasses {
           "TypedFilter",
           "UnresolvedPolymorphicPythonUDTF");
 
-  /**
-   * Built-in sources and sinks that touch no stored data, and so need no rights.
-   */
+  /** Built-in sources and sinks that touch no stored data, and so need no rights. */
   public static final Set<String> SOURCES_WITHOUT_DATA =
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
@@ -99,9 +92,7 @@ public final class SparkClasses {
   public static final Set<String> CREATE_FUNCTION_FROM_JAR =
       Set.of("CreateFunction", "CreateFunctionCommand");
 
-  /**
-   * The class name prefix of all plan nodes that read a stream.
-   */
+  /** The class name prefix of all plan nodes that read a stream. */
   public static final String STREAM_SOURCE_PREFIX = "Streaming";
 
   /** Errors with which a catalog says that a table or its schema does not exist. */
@@ -109,9 +100,10 @@ public final class SparkClasses {
       Set.of("NoSuchDatabaseException", "NoSuchNamespaceException", "NoSuchTableException");
 
   /**
-   * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does not change what they compute.
+   * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does
+   * not change what they compute.
    */
-  public static final Set<String> NODES_WITH_NAMED_COLUMNS =
+  public static final Set<String> NODES_WITH_EXPLICIT_COLUMNS =
       Set.of(
           "Aggregate",
           "Filter",
@@ -133,7 +125,8 @@ public final class SparkClasses {
   static final String SCRIPT = "CompoundBody";
 
   /**
-   * A substring of the class name of the EXECUTE IMMEDIATE node. The full name differs between Spark versions.
+   * A substring of the class name of the EXECUTE IMMEDIATE node. The full name differs between
+   * Spark versions.
    */
   static final String EXECUTE_IMMEDIATE_PART = "ExecuteImmediate";
 
@@ -150,9 +143,10 @@ public final class SparkClasses {
   }
 
   /**
-   * Returns whether instances of this class are pure plan data, without process-specific state, so that their fields can be hashed.
+   * Returns whether instances of this class are pure plan data, without process-specific state, so
+   * that their fields can be hashed.
    */
-  public static boolean isPartOfPlans(Class<?> type) {
+  public static boolean isStatelessPlanClass(Class<?> type) {
     String name = type.getName();
     return name.startsWith("scala.Tuple")
         || name.endsWith(HIVE_FUNCTION)

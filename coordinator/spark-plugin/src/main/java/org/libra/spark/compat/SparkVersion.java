@@ -31,14 +31,14 @@ public final class SparkVersion {
 
   /** Throws {@link MismatchException} if this jar does not fit the Spark that runs. */
   public static void check() {
-    Optional<String> mismatch = mismatch();
+    Optional<String> mismatch = mismatchMessage();
     if (mismatch.isPresent()) {
       throw new MismatchException(mismatch.get());
     }
   }
 
   /** Returns the minor version of Spark that this jar was built for, such as {@code 4.3}. */
-  public static String builtFor() {
+  public static String buildVersion() {
     try (InputStream file = SparkVersion.class.getResourceAsStream("build.properties")) {
       if (file == null) {
         throw new IllegalStateException(
@@ -53,16 +53,16 @@ public final class SparkVersion {
   }
 
   /** Returns the full version of the Spark that runs, such as {@code 4.1.0-amzn-0}. */
-  public static String running() {
+  public static String runtimeVersion() {
     return package$.MODULE$.SPARK_VERSION();
   }
 
   /** Returns one sentence for the operator if this jar does not fit the Spark that runs. */
-  public static Optional<String> mismatch() {
-    return mismatch(builtFor(), running());
+  public static Optional<String> mismatchMessage() {
+    return mismatchMessage(buildVersion(), runtimeVersion());
   }
 
-  static Optional<String> mismatch(String builtFor, String running) {
+  static Optional<String> mismatchMessage(String builtFor, String running) {
     if (minor(running).equals(builtFor)) {
       return Optional.empty();
     }

@@ -6,7 +6,7 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import org.libra.spark.common.RecentEntries;
+import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
@@ -17,12 +17,10 @@ import org.sparkproject.connect.grpc.Metadata;
 /**
  * The user on whose behalf a thread runs.
  *
- * @param principals the grantees whose grants apply: the user, each of the user's groups, and everyone
- *
+ * @param principals the grantees whose grants apply: the user, each of the user's groups, and
+ *     everyone
  * @param isAdmin whether the user may do everything
- *
  * @param isReader whether the user's token is read-only
- *
  * @param runsAgain whether the statement is a retry after the loss of a Spark server
  */
 public record Caller(
@@ -40,20 +38,19 @@ public record Caller(
    * Caches the parsed headers by user name and header text, because a user sends the same header
    * with each request.
    */
-  private static final Map<List<String>, Caller> PARSED = RecentEntries.upTo(1_000);
+  private static final Map<List<String>, Caller> PARSED = BoundedMaps.withMaxSize(1_000);
 
   /** The caller of the current thread. A new thread inherits it from its parent. */
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
 
   /**
-   * The internal administrator that restores sessions after a failover. This is safe, because rights are checked again whenever a user queries a restored object.
+   * The internal administrator that restores sessions after a failover. This is safe, because
+   * rights are checked again whenever a user queries a restored object.
    */
   public static final Caller SESSION_RESTORER = new Caller("", List.of(""), true, false, false);
 
-  /**
-   * The anonymous caller, for requests that bypass Libra's coordinators.
-   */
-  public static final Caller NOBODY = of("", CallerInfo.PLAIN_USER);
+  /** The anonymous caller, for requests that bypass Libra's coordinators. */
+  public static final Caller ANONYMOUS = of("", CallerInfo.PLAIN_USER);
 
   /** Returns the caller with this name, and with these groups and this role. */
   public static Caller of(String name, CallerInfo info) {
@@ -66,7 +63,7 @@ public record Caller(
   public static Caller of(String user, Metadata headers) {
     byte[] header = headers.get(HEADER);
     if (header == null) {
-      return NOBODY;
+      return ANONYMOUS;
     }
     return PARSED.computeIfAbsent(
         List.of(user == null ? "" : user, new String(header, UTF_8)), Caller::parse);
@@ -78,14 +75,14 @@ public record Caller(
     } catch (IOException error) {
       LOG.warn(
           "a request gets no rights, because its header {} is not valid", HEADER.name(), error);
-      return NOBODY;
+      return ANONYMOUS;
     }
   }
 
-  /** Returns the caller of this thread, or {@link #NOBODY}. */
+  /** Returns the caller of this thread, or {@link #ANONYMOUS}. */
   public static Caller current() {
     Caller caller = CURRENT.get();
-    return caller == null ? NOBODY : caller;
+    return caller == null ? ANONYMOUS : caller;
   }
 
   /** Sets the caller of the current thread. Null removes it. */

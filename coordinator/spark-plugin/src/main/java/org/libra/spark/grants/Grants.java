@@ -30,22 +30,20 @@ public final class Grants {
   private static volatile Grants current = new Grants(StateUpdate.Rights.OFF);
 
   public final Mode mode;
-  public final List<Grant> all = new ArrayList<>();
+  public final List<Grant> allGrants = new ArrayList<>();
 
   /** The rights on each object, by principal. */
   private final Map<List<String>, Map<String, Set<Right>>> byObject = new HashMap<>();
 
-  /**
-   * The known users by name, each with the groups and the role from their last login.
-   */
+  /** The known users by name, each with the groups and the role from their last login. */
   private final Map<String, Caller> users = new HashMap<>();
 
   private Grants(StateUpdate.Rights state) {
     mode = Mode.valueOf(state.mode());
     for (GrantMessages.Grant message : state.grants()) {
       Right right = Right.valueOf(message.right());
-      Grant grant = new Grant(right, Securable.of(message), message.to());
-      all.add(grant);
+      Grant grant = new Grant(right, Securable.of(message), message.grantee());
+      allGrants.add(grant);
       byObject
           .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
           .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
@@ -102,7 +100,8 @@ public final class Grants {
   }
 
   /**
-   * Looks up a user other than the caller, such as a view's owner. Groups and role are those from the user's last login.
+   * Looks up a user other than the caller, such as a view's owner. Groups and role are those from
+   * the user's last login.
    */
   public Caller user(String name) {
     Caller known = users.get(name);

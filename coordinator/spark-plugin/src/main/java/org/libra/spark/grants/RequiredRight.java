@@ -40,7 +40,8 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
   }
 
   /**
-   * Returns whether a GRANT could give the caller this right. It cannot for administrator-only actions, anonymous callers, or writes with a read-only token.
+   * Returns whether a GRANT could give the caller this right. It cannot for administrator-only
+   * actions, anonymous callers, or writes with a read-only token.
    */
   public boolean isGrantable() {
     boolean isForAdministrators =

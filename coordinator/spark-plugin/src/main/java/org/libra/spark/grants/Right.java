@@ -12,9 +12,7 @@ public enum Right {
    * Do everything with the object, including altering it, dropping it and granting rights on it.
    */
   OWN,
-  /**
-   * Read and write the files below a path, or use an external data source such as JDBC.
-   */
+  /** Read and write the files below a path, or use an external data source such as JDBC. */
   PATH,
   /** Run code of one's own inside Spark: Python functions, jars, scripts. */
   CODE

@@ -34,13 +34,11 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
 
-  /**
-   * The placeholder object for {@link Right#CODE}, which applies to all user code.
-   */
+  /** The placeholder object for {@link Right#CODE}, which applies to all user code. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns a catalog, schema or table. {@code owner} may be null. */
-  public static Securable named(Kind kind, List<String> name, String owner) {
+  public static Securable catalogObject(Kind kind, List<String> name, String owner) {
     // This runs for every statement, and a stream would be several times slower than the loop.
     String[] lowerCase = new String[name.size()];
     for (int i = 0; i < lowerCase.length; i++) {
@@ -53,7 +51,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
     List<String> name = new ArrayList<>(List.of(catalog.name()));
     name.addAll(List.of(identifier.namespace()));
     name.add(identifier.name());
-    return named(Kind.TABLE, name, owner);
+    return catalogObject(Kind.TABLE, name, owner);
   }
 
   /**
@@ -65,12 +63,12 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   /** Returns the object for a data source that has no path, such as Kafka. */
-  public static Securable source(Object source) {
+  public static Securable dataSource(Object source) {
     return new Securable(Kind.PATH, List.of("source:" + source.getClass().getSimpleName()), "");
   }
 
   /** Returns the object for a command that only administrators may run. */
-  public static Securable command(String name) {
+  public static Securable adminCommand(String name) {
     return new Securable(Kind.COMMAND, List.of(name), "");
   }
 
@@ -113,9 +111,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return coveringGrantKeys().get(0);
   }
 
-  /**
-   * Returns the qualified SQL name, or the path. Empty for {@code CODE}.
-   */
+  /** Returns the qualified SQL name, or the path. Empty for {@code CODE}. */
   public String fullName() {
     if (kind == Kind.PATH || kind == Kind.COMMAND) {
       return name.get(0);

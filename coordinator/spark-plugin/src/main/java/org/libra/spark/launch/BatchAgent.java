@@ -18,7 +18,7 @@ import org.apache.spark.sql.catalyst.CurrentUserContext;
  */
 public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   /** The environment variable with the name of the batch's user. */
-  public static final String USER = "SPARK_LIBRA_USER";
+  public static final String USER_ENV_VAR = "SPARK_LIBRA_USER";
 
   private BatchAgent() {}
 
@@ -26,7 +26,7 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   public static void premain(String arguments) {
     Thread.currentThread().setUncaughtExceptionHandler(new BatchAgent());
     // All threads inherit the user from the main thread, also those that serve Python.
-    CurrentUserContext.CURRENT_USER().set(System.getenv(USER));
+    CurrentUserContext.CURRENT_USER().set(System.getenv(USER_ENV_VAR));
   }
 
   /**

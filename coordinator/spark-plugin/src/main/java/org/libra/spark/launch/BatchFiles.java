@@ -18,9 +18,12 @@ import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 
 /**
- * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does in cluster mode. In client mode, {@code spark-submit} neither does that nor applies aliases such as {@code a.conf#b.conf}.
+ * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does
+ * in cluster mode. In client mode, {@code spark-submit} neither does that nor applies aliases such
+ * as {@code a.conf#b.conf}.
  *
- * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in a separate process.
+ * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in
+ * a separate process.
  */
 public final class BatchFiles {
   private static final String FILES = "--files";
@@ -120,7 +123,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive out of the working folder if its name collides with the folder to unpack it into. An archive that is also listed as a file or jar is not moved.
+   * Moves an archive out of the working folder if its name collides with the folder to unpack it
+   * into. An archive that is also listed as a file or jar is not moved.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());
@@ -136,7 +140,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Returns the {@code spark-submit} arguments, with each aliased file replaced by its renamed copy. Call this after all files are in place.
+   * Returns the {@code spark-submit} arguments, with each aliased file replaced by its renamed
+   * copy. Call this after all files are in place.
    */
   public List<String> arguments() {
     List<String> files = new ArrayList<>();

@@ -24,7 +24,9 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Runs in the batch program, and writes its application id, UI URL, resource usage and tables to a file for {@code BatchDriver}. The state is static, because a program can start several SparkContexts in turn.
+ * Runs in the batch program, and writes its application id, UI URL, resource usage and tables to a
+ * file for {@code BatchDriver}. The state is static, because a program can start several
+ * SparkContexts in turn.
  */
 public final class BatchListener extends SparkListener {
   /** The environment variable with the folder of the batch. */
@@ -50,13 +52,11 @@ public final class BatchListener extends SparkListener {
     coresPerTask = conf.getInt("spark.task.cpus", 1);
   }
 
-  /**
-   * The content of the file that the listener writes and {@code BatchDriver} reads.
-   */
+  /** The content of the file that the listener writes and {@code BatchDriver} reads. */
   public record Progress(
       @MayBeAbsent String applicationId,
       @MayBeAbsent String uiUrl,
-      @MayBeAbsent BatchMessages.Totals usage,
+      @MayBeAbsent BatchMessages.ResourceUsage usage,
       List<String> reads,
       List<String> writes) {}
 

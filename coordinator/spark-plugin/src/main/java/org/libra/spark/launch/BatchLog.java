@@ -17,7 +17,8 @@ import org.slf4j.LoggerFactory;
 /**
  * Replicates the log of a batch to the coordinator nodes that store it.
  *
- * <p>The source is always the local log file, so a node that is assigned later also gets the whole log.
+ * <p>The source is always the local log file, so a node that is assigned later also gets the whole
+ * log.
  */
 public final class BatchLog {
   /** The prefix of the lines that Libra itself writes into a log. */
@@ -28,18 +29,20 @@ public final class BatchLog {
   private static final int CONFLICT = 409;
 
   /**
-   * The time slice for sending to one node. It keeps a slow node from blocking the other nodes and the heartbeats.
+   * The time slice for sending to one node. It keeps a slow node from blocking the other nodes and
+   * the heartbeats.
    */
   private static final long TURN_MS = 5_000;
 
   /**
-   * How many bytes the local log may exceed Libra's size limit before it is truncated. The excess is kept because error messages are at the end.
+   * How many bytes the local log may exceed Libra's size limit before it is truncated. The excess
+   * is kept because error messages are at the end.
    */
   private static final long MAX_REST = 16 << 20;
 
   private final Path file;
   private final String path;
-  private final Coordinators coordinators;
+  private final CoordinatorClient coordinators;
   private final byte[] chunk = new byte[MAX_CHUNK];
 
   /** The REST URLs of the nodes that keep the log, by their ids. */
@@ -61,15 +64,13 @@ public final class BatchLog {
    *
    * @param path the batch's REST path, which is the same on each node
    */
-  public BatchLog(Path file, String path, Coordinators coordinators) {
+  public BatchLog(Path file, String path, CoordinatorClient coordinators) {
     this.file = file;
     this.path = path + "/log?offset=";
     this.coordinators = coordinators;
   }
 
-  /**
-   * Takes the list of log nodes and the log's size limit from a coordinator's answer.
-   */
+  /** Takes the list of log nodes and the log's size limit from a coordinator's answer. */
   public void updateFrom(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
     answer.logNodes().forEach(node -> named.put(node.id(), node.url()));
@@ -79,9 +80,7 @@ public final class BatchLog {
     maxLength = answer.maxLogBytes();
   }
 
-  /**
-   * Returns how many bytes to replicate: the log's length, capped at Libra's size limit.
-   */
+  /** Returns how many bytes to replicate: the log's length, capped at Libra's size limit. */
   public long lengthToStore() {
     return Math.min(file.toFile().length(), maxLength);
   }
@@ -125,7 +124,7 @@ public final class BatchLog {
         }
         log.seek(offset);
         log.readFully(chunk, 0, length);
-        Coordinators.Stored answer = coordinators.put(url + path + offset, chunk, length);
+        CoordinatorClient.Stored answer = coordinators.put(url + path + offset, chunk, length);
         // HTTP 409 means that the node lacks earlier bytes. The body gives the offset to resume
         // from.
         if (answer.status() != 200 && answer.status() != CONFLICT) {
@@ -141,7 +140,8 @@ public final class BatchLog {
   }
 
   /**
-   * Truncates the log to Libra's size limit once it is far above it, so that it cannot fill the disk.
+   * Truncates the log to Libra's size limit once it is far above it, so that it cannot fill the
+   * disk.
    */
   public void truncateIfTooLong() {
     if (file.toFile().length() - maxLength > MAX_REST) {

@@ -34,7 +34,9 @@ public final class BatchProgram {
   private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
 
   /**
-   * The wrapper script. It runs its arguments as a command, and writes its own pid and the exit code to files. It must start no helper process, because {@link #terminate} kills all its children.
+   * The wrapper script. It runs its arguments as a command, and writes its own pid and the exit
+   * code to files. It must start no helper process, because {@link #terminate} kills all its
+   * children.
    */
   private static final String SCRIPT =
       """
@@ -44,7 +46,8 @@ public final class BatchProgram {
       """;
 
   /**
-   * The files in a batch's folder, in the order of deletion. {@code started} is last, because it keeps a replacement driver from running the program again.
+   * The files in a batch's folder, in the order of deletion. {@code started} is last, because it
+   * keeps a replacement driver from running the program again.
    */
   private static final List<String> FILES =
       List.of(
@@ -63,18 +66,14 @@ public final class BatchProgram {
 
   /** The environment variables of the driver that the program must not see. */
   private static final List<String> HIDDEN =
-      List.of(Coordinators.SECRET, Coordinators.CERTIFICATES);
+      List.of(CoordinatorClient.SECRET_ENV_VAR, CoordinatorClient.CERTIFICATES);
 
   private static final long POLL_MS = 50;
 
-  /**
-   * How long to wait for the exit code file after the wrapper script has exited.
-   */
+  /** How long to wait for the exit code file after the wrapper script has exited. */
   private static final long EXIT_CODE_WITHIN_MS = 2_000;
 
-  /**
-   * How long to wait for the wrapper script to write its pid file. A busy machine can be slow.
-   */
+  /** How long to wait for the wrapper script to write its pid file. A busy machine can be slow. */
   private static final long PROCESS_ID_WITHIN_MS = 60_000;
 
   /** How long the program may take to end after SIGTERM. */
@@ -188,15 +187,14 @@ public final class BatchProgram {
     }
   }
 
-  /**
-   * Appends a message to the batch's log, with the prefix {@code [Libra]}.
-   */
+  /** Appends a message to the batch's log, with the prefix {@code [Libra]}. */
   public static void appendToLog(Path folder, String line) throws IOException {
     Files.writeString(logFile(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
   }
 
   /**
-   * Sets up a child process: adds the program's environment, removes the driver's secret, and redirects stdin from /dev/null.
+   * Sets up a child process: adds the program's environment, removes the driver's secret, and
+   * redirects stdin from /dev/null.
    */
   private static void isolate(
       ProcessBuilder builder, Path folder, Map<String, String> environment) {

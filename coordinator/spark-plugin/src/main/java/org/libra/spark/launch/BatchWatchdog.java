@@ -16,7 +16,8 @@ public final class BatchWatchdog {
   private static final Logger LOG = LoggerFactory.getLogger(BatchWatchdog.class);
 
   /**
-   * The watchdog script. It blocks on a pipe from the driver. If it reads a line, the driver has finished normally. If it reads EOF, the driver was killed, and the script starts a new one.
+   * The watchdog script. It blocks on a pipe from the driver. If it reads a line, the driver has
+   * finished normally. If it reads EOF, the driver was killed, and the script starts a new one.
    */
   private static final String SCRIPT =
       """
@@ -36,10 +37,10 @@ public final class BatchWatchdog {
 
   /** Starts the watchdog script. If that fails, the batch runs without a watchdog. */
   public static BatchWatchdog start(
-      Path folder, String classPath, Class<?> driver, List<String> nextDriver) {
+      Path folder, String classPath, Class<?> driver, List<String> driverArguments) {
     ProcessBuilder builder =
         new ProcessBuilder("sh", "-c", SCRIPT, "libra-guard", driver.getName());
-    builder.command().addAll(nextDriver);
+    builder.command().addAll(driverArguments);
     builder.directory(folder.toFile());
     builder.redirectErrorStream(true).redirectOutput(folder.resolve("driver.log").toFile());
     Map<String, String> environment = builder.environment();
@@ -50,7 +51,7 @@ public final class BatchWatchdog {
       return new BatchWatchdog(builder.start().getOutputStream());
     } catch (IOException error) {
       LOG.warn("nothing replaces this driver if it is killed", error);
-      return none();
+      return noOp();
     }
   }
 
@@ -58,7 +59,7 @@ public final class BatchWatchdog {
    * Returns a watchdog that does nothing. A replacement driver uses it, because the script that
    * started that driver still watches it.
    */
-  public static BatchWatchdog none() {
+  public static BatchWatchdog noOp() {
     return new BatchWatchdog(OutputStream.nullOutputStream());
   }
 

@@ -15,7 +15,8 @@ import org.apache.logging.log4j.core.layout.PatternLayout;
 import org.apache.spark.api.plugin.PluginContext;
 
 /**
- * Forwards an executor's stdout, stderr and logged warnings to the Spark driver, which prints them into the batch's log. The executor's own log files still get everything.
+ * Forwards an executor's stdout, stderr and logged warnings to the Spark driver, which prints them
+ * into the batch's log. The executor's own log files still get everything.
  */
 public final class ExecutorOutput {
   /** The prefix of each line that an executor sends. */
@@ -69,7 +70,8 @@ public final class ExecutorOutput {
   }
 
   /**
-   * An output stream that writes through to another stream, and also sends each complete line to the driver.
+   * An output stream that writes through to another stream, and also sends each complete line to
+   * the driver.
    */
   private final class Lines extends OutputStream {
     private final OutputStream next;

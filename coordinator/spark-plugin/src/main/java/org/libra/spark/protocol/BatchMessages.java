@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 import java.util.Map;
 
@@ -11,32 +12,27 @@ public final class BatchMessages {
    * A status report from a batch's driver to a coordinator.
    *
    * @param driverId the random id of the driver's process
-   *
    * @param phase {@code starting}, {@code running} or {@code ended}
-   *
    * @param exitCode null while the program runs, or if it vanished without an exit code
-   *
-   * @param error the output lines that explain a failure
-   *
+   * @param errorLines the output lines that explain a failure
    * @param logLength how many bytes the program has written
-   *
    * @param nodesWithFullLog the ids of the coordinators that have the whole log
    */
   public record Report(
-      String driver,
+      @JsonProperty("driver") String driverId,
       String phase,
       @MayBeAbsent String applicationId,
       @MayBeAbsent String uiUrl,
       @MayBeAbsent Integer exitCode,
-      @MayBeAbsent List<String> error,
+      @MayBeAbsent @JsonProperty("error") List<String> errorLines,
       long logLength,
-      List<Integer> logCopies,
-      @MayBeAbsent Totals usage,
-      List<String> reads,
-      List<String> writes) {}
+      @JsonProperty("logCopies") List<Integer> nodesWithFullLog,
+      @MayBeAbsent ResourceUsage usage,
+      @JsonProperty("reads") List<String> tablesRead,
+      @JsonProperty("writes") List<String> tablesWritten) {}
 
   /** What the tasks of a program have consumed. */
-  public record Totals(
+  public record ResourceUsage(
       double coreSeconds,
       long readBytes,
       long writtenBytes,
@@ -49,20 +45,17 @@ public final class BatchMessages {
    * A coordinator's answer to a {@link Report}.
    *
    * @param mustStopProgram whether the driver must stop the program, and then report its end
-   *
    * @param logNodes the coordinators that store the log
-   *
    * @param maxLogBytes the size limit of the stored log
-   *
    * @param submitCommand the program to run; set only in the answer that permits the start
    */
   public record Response(
-      boolean wanted,
-      boolean stop,
+      @JsonProperty("wanted") boolean mayContinue,
+      @JsonProperty("stop") boolean mustStopProgram,
       List<String> coordinators,
       List<LogNode> logNodes,
       long maxLogBytes,
-      @MayBeAbsent Command submit)
+      @MayBeAbsent @JsonProperty("submit") Command submitCommand)
       implements DriverResponse {}
 
   /** A node that stores the log, with its REST address. */
@@ -71,16 +64,16 @@ public final class BatchMessages {
   /**
    * How to run the program.
    *
-   * @param command the arguments of {@code spark-submit}
+   * @param arguments the arguments of {@code spark-submit}
    * @param conf Spark's settings
-   * @param notes the first lines of the log
+   * @param initialLogLines the first lines of the log
    */
   public record Command(
-      List<String> command,
+      @JsonProperty("command") List<String> arguments,
       Map<String, String> conf,
       Map<String, String> environment,
       List<Download> files,
-      @MayBeAbsent List<String> notes) {}
+      @MayBeAbsent @JsonProperty("notes") List<String> initialLogLines) {}
 
   /**
    * A file that the driver must put into the program's working folder.

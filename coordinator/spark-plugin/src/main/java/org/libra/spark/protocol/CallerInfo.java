@@ -6,11 +6,8 @@ import java.util.List;
  * The groups and the role of the user who sends a request.
  *
  * @param groups the user's groups, without those that have no grants
- *
  * @param isAdmin whether the user may do everything
- *
  * @param isReader whether the user's token is read-only
- *
  * @param runsAgain whether the statement is a retry after the loss of a Spark server
  */
 public record CallerInfo(

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
 /** The messages about grants. */
@@ -11,15 +12,15 @@ public final class GrantMessages {
    *
    * @param kind the kind of the object, such as {@code TABLE}
    * @param name the parts of the object's name
-   * @param to a user's name, {@code group NAME} or {@code everyone}
+   * @param grantee a user's name, {@code group NAME} or {@code everyone}
    */
-  public record Grant(String right, String kind, List<String> name, String to) {}
+  public record Grant(
+      String right, String kind, List<String> name, @JsonProperty("to") String grantee) {}
 
   /**
    * A GRANT or REVOKE statement that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
-   *
    * @param explicitUsers the grantees that the statement marks with the keyword {@code USER}
    */
   public record Request(
@@ -27,14 +28,13 @@ public final class GrantMessages {
       String user,
       boolean revoke,
       List<Grant> grants,
-      List<String> users,
+      @JsonProperty("users") List<String> explicitUsers,
       ObjectInfo object) {}
 
   /**
    * Libra's answer to a {@link Request}. Older coordinators send only the first two fields.
    *
    * @param error why the statement failed; empty on success
-   *
    * @param isNotRevoked true if the REVOKE failed because the right would remain
    */
   public record Answer(

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 import java.util.Map;
 
@@ -7,10 +8,10 @@ import java.util.Map;
  * The resource usage and lock waits of this server's Spark Connect operations.
  *
  * @param nextCursor the coordinator sends this with its next poll, to get only newer changes
- *
  * @param operations the operations by id
  */
-public record OperationsReport(long next, Map<String, Operation> operations) {
+public record OperationsReport(
+    @JsonProperty("next") long nextCursor, Map<String, Operation> operations) {
   /**
    * The totals of one operation.
    *
@@ -36,7 +37,8 @@ public record OperationsReport(long next, Map<String, Operation> operations) {
   /**
    * A wait for the lock of a table.
    *
-   * @param operations the ids of the operations that must end first
+   * @param blockingOperations the ids of the operations that must end first
    */
-  public record LockWait(String table, List<String> operations) {}
+  public record LockWait(
+      String table, @JsonProperty("operations") List<String> blockingOperations) {}
 }

@@ -27,11 +27,8 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
    * A stage of a Spark job.
    *
    * @param waitMs how long the stage waited for its first core
-   *
    * @param timeMs how long the stage has run since then
-   *
    * @param longestTask null until a task has started
-   *
    * @param typicalTask the task with the median duration; null until a task has started
    */
   public record Stage(

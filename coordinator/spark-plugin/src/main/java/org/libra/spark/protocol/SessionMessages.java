@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
 /**
@@ -9,56 +10,64 @@ public final class SessionMessages {
   private SessionMessages() {}
 
   /**
-   * Asks the plug-in to restore a session, and to track its changes from then on. Older coordinators may send only the first two fields.
+   * Asks the plug-in to restore a session, and to track its changes from then on. Older
+   * coordinators may send only the first two fields.
    *
    * @param user the session's user id in Spark Connect
-   *
-   * @param objectOwner the owner of the restored views and functions; empty or null for the user that runs Spark
-   *
+   * @param objectOwner the owner of the restored views and functions; empty or null for the user
+   *     that runs Spark
    * @param isClone whether the entries come from another session that stays open
-   *
    * @param lastChangeNumber the sequence number of the session's latest change
    */
   public record Open(
       String user,
       String session,
-      @MayBeAbsent String actAs,
+      @MayBeAbsent @JsonProperty("actAs") String objectOwner,
       @MayBeAbsent boolean isClone,
-      @MayBeAbsent long last,
+      @MayBeAbsent @JsonProperty("last") long lastChangeNumber,
       @MayBeAbsent List<Entry> entries) {}
 
   /** An object that could not be restored, with the reason. */
-  public record NotRestored(String what, String why) {}
+  public record NotRestored(
+      @JsonProperty("what") String objectName, @JsonProperty("why") String reason) {}
 
   /**
    * Asks what has changed in a session.
    *
    * @param lastKnownChange the sequence number of the latest change that the coordinator has
-   *
-   * @param movingToOtherServer true when a move to another server starts, false when it has failed, and null for an ordinary poll
+   * @param movingToOtherServer true when a move to another server starts, false when it has failed,
+   *     and null for an ordinary poll
    */
   public record ChangesRequest(
-      String user, String session, long since, @MayBeAbsent Boolean handOver) {}
+      String user,
+      String session,
+      @JsonProperty("since") long lastKnownChange,
+      @MayBeAbsent @JsonProperty("handOver") Boolean movingToOtherServer) {}
 
   /**
    * The answer to a {@link ChangesRequest}.
    *
    * @param lastChangeNumber the sequence number of the session's latest change
-   *
-   * @param keptEntryNumbers the earlier entries that the coordinator must keep; it can drop the others
-   *
+   * @param keptEntryNumbers the earlier entries that the coordinator must keep; it can drop the
+   *     others
    * @param entries the new entries
    */
-  public record Changes(long last, List<Long> kept, List<Entry> entries) {}
+  public record Changes(
+      @JsonProperty("last") long lastChangeNumber,
+      @JsonProperty("kept") List<Long> keptEntryNumbers,
+      List<Entry> entries) {}
 
   /**
    * One change of a session object, such as a setting or a temporary view.
    *
    * @param number the sequence number of the change
-   *
    * @param value the object's definition, which may be encrypted; empty if the object was removed
-   *
-   * @param holdsRecordedCall whether the value is a {@link Definitions.RecordedCall}
+   * @param holdsRecordedCall whether the value is a {@link SessionObjectFormats.RecordedCall}
    */
-  public record Entry(long number, String kind, String name, String value, boolean call) {}
+  public record Entry(
+      long number,
+      String kind,
+      String name,
+      String value,
+      @JsonProperty("call") boolean holdsRecordedCall) {}
 }

@@ -22,9 +22,7 @@ public record StateUpdate(String revision, List<Pool> pools, Rights rights) {
    * @param mode {@code OFF}, {@code REPORT} or {@code ON}
    */
   public record Rights(String mode, List<GrantMessages.Grant> grants, List<User> users) {
-    /**
-     * The initial state, until a coordinator pushes grants: rights are not checked.
-     */
+    /** The initial state, until a coordinator pushes grants: rights are not checked. */
     public static final Rights OFF = new Rights("OFF", List.of(), List.of());
   }
 

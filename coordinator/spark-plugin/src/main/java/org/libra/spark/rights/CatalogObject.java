@@ -63,7 +63,8 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
   }
 
   /**
-   * Returns whether the object of a grant exists, and who owns it. Coordinators ask before they apply a grant from the REST API or the CLI.
+   * Returns whether the object of a grant exists, and who owns it. Coordinators ask before they
+   * apply a grant from the REST API or the CLI.
    */
   public static GrantMessages.ObjectInfo describe(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();

@@ -26,9 +26,7 @@ import org.sparkproject.connect.protobuf.Message;
  * <p>Messages and fields are looked up by name, because older Spark versions lack some of them.
  */
 public final class ClientPlans {
-  /**
-   * The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults.
-   */
+  /** The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults. */
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
@@ -40,7 +38,7 @@ public final class ClientPlans {
    *
    * @throws IOException if it cannot be decompressed
    */
-  public static Plan unpacked(Plan plan) throws IOException {
+  public static Plan decompress(Plan plan) throws IOException {
     FieldDescriptor field = field(plan, "compressed_operation");
     if (field == null || !plan.hasField(field)) {
       return plan;
@@ -77,17 +75,17 @@ public final class ClientPlans {
       String type = message.getDescriptorForType().getFullName();
       if (ConnectMessages.USER_CODE.contains(type)) {
         needs.add(code);
-      } else if (ConnectMessages.MODEL_FILES.contains(type)) {
+      } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
         needs.add(
             new RequiredRight(
                 caller,
                 Right.PATH,
                 Securable.path((String) message.getField(field(message, "path")))));
       } else if (type.equals(ConnectMessages.PIPELINE)) {
-        needs.add(new RequiredRight(caller, Right.OWN, Securable.command("pipelines")));
+        needs.add(new RequiredRight(caller, Right.OWN, Securable.adminCommand("pipelines")));
       }
       try {
-        addParts(message instanceof Plan plan ? unpacked(plan) : message, open);
+        addParts(message instanceof Plan plan ? decompress(plan) : message, open);
       } catch (IOException unreadable) {
         // Fail closed: a plan that cannot be decompressed here may contain user code, so require
         // the CODE right.

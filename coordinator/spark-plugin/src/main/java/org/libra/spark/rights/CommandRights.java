@@ -243,9 +243,7 @@ final class CommandRights {
 
   private CommandRights() {}
 
-  /**
-   * Returns whether any user may run the command, whatever its target.
-   */
+  /** Returns whether any user may run the command, whatever its target. */
   static boolean isFree(String command) {
     return FREE.contains(command);
   }

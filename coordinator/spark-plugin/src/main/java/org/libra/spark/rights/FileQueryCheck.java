@@ -19,12 +19,11 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Checks the PATH right for {@code SELECT * FROM csv.`/path`} before analysis.
  *
- * <p>{@link RightsCheck} would also refuse Spark's schema inference query, but Spark would hide that refusal behind an unrelated error.
+ * <p>{@link RightsCheck} would also refuse Spark's schema inference query, but Spark would hide
+ * that refusal behind an unrelated error.
  */
 public final class FileQueryCheck extends Rule<LogicalPlan> {
-  /**
-   * The file formats for which Spark runs a query to infer the schema.
-   */
+  /** The file formats for which Spark runs a query to infer the schema. */
   private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
 
   /**

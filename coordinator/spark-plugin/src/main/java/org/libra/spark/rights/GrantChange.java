@@ -13,7 +13,8 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
- * Executes a GRANT or REVOKE statement. The result has one row for each warning from the coordinator.
+ * Executes a GRANT or REVOKE statement. The result has one row for each warning from the
+ * coordinator.
  */
 final class GrantChange implements ExternalCommandRunner {
 

@@ -20,9 +20,7 @@ import org.libra.spark.protocol.GrantMessages;
  */
 public final class GrantRequest {
 
-  /**
-   * The duration of a long poll. It must be below the coordinator's request timeout of 3 s.
-   */
+  /** The duration of a long poll. It must be below the coordinator's request timeout of 3 s. */
   private static final long WAIT_MS = 2_000;
 
   private static final long REPEAT_AFTER_MS = 3_000;
@@ -42,9 +40,7 @@ public final class GrantRequest {
   private final GrantMessages.Request message;
   private final CompletableFuture<GrantMessages.Answer> answer = new CompletableFuture<>();
 
-  /**
-   * The earliest {@link System#nanoTime} at which a poll may deliver this request again.
-   */
+  /** The earliest {@link System#nanoTime} at which a poll may deliver this request again. */
   private long nextAt = System.nanoTime();
 
   private GrantRequest(GrantMessages.Request message) {
@@ -85,7 +81,7 @@ public final class GrantRequest {
   }
 
   /** Waits up to two seconds for the next request that Libra must commit. */
-  public static synchronized Optional<GrantMessages.Request> next() {
+  public static synchronized Optional<GrantMessages.Request> pollNext() {
     long end = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(WAIT_MS);
     try {
       for (long now = System.nanoTime(); now < end; now = System.nanoTime()) {
@@ -104,7 +100,7 @@ public final class GrantRequest {
   }
 
   /** Passes Libra's answer to the statement that waits for it, if there still is one. */
-  public static synchronized void answer(GrantMessages.Answer answer) {
+  public static synchronized void deliverAnswer(GrantMessages.Answer answer) {
     GrantRequest request = OPEN.get(answer.id());
     if (request != null) {
       request.answer.complete(answer);

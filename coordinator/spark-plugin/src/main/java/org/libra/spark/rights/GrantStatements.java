@@ -19,7 +19,7 @@ import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.Delegate;
+import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -73,8 +73,8 @@ public final class GrantStatements {
   }
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
-  public static ParserInterface addTo(ParserInterface parser, SparkSession session) {
-    return Delegate.of(
+  public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
+    return ForwardingProxy.of(
         parser,
         (method, arguments, other) -> {
           if (!method.getName().startsWith("parsePlan")) {
@@ -100,7 +100,7 @@ public final class GrantStatements {
   private static LogicalPlan failing(Exception error) {
     ExternalCommandRunner runner =
         (command, options) -> {
-          throw Errors.unchecked(error);
+          throw Errors.throwUnchecked(error);
         };
     return new ExternalCommandExecutor(runner, "parse", Map$.MODULE$.empty());
   }
@@ -162,7 +162,7 @@ public final class GrantStatements {
     String word = next();
     ObjectNames names = new ObjectNames(session);
     return switch (word.toUpperCase(Locale.ROOT)) {
-      case "CATALOG" -> Securable.named(Securable.Kind.CATALOG, name(next()), null);
+      case "CATALOG" -> Securable.catalogObject(Securable.Kind.CATALOG, name(next()), null);
       case "SCHEMA", "DATABASE" -> names.schema(name(next()));
       case "TABLE", "VIEW" -> names.table(name(next()));
       case "PATH" -> Securable.path(unquoted(next()));
@@ -208,7 +208,7 @@ public final class GrantStatements {
     Set<Grants.Grant> shown =
         new LinkedHashSet<>(
             object == null ? List.of() : CatalogObject.of(object, session).owners());
-    for (Grants.Grant grant : grants.all) {
+    for (Grants.Grant grant : grants.allGrants) {
       boolean isMeant =
           object == null || object.coveringGrantKeys().contains(grant.object().grantKey());
       if (isMeant && (seesAll || caller.principals().contains(grant.principal()))) {

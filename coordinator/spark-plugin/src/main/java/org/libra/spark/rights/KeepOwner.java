@@ -19,13 +19,14 @@ import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.tables.UserInPlan;
+import org.libra.spark.tables.InlineCurrentUser;
 import scala.collection.immutable.Map$;
 
 /**
  * Preserves the owner of a table or view when another user replaces it.
  *
- * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock the original owner out.
+ * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock
+ * the original owner out.
  */
 public final class KeepOwner extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -52,7 +53,8 @@ public final class KeepOwner extends Rule<LogicalPlan> {
     // owner.
     LogicalPlan command =
         plan instanceof ReplaceTableAsSelect replace
-            ? CaseClass.copy(replace, "query", new UserInPlan(session).apply(replace.query()))
+            ? CaseClass.copy(
+                replace, "query", new InlineCurrentUser(session).apply(replace.query()))
             : plan;
     ExternalCommandRunner runner = (name, options) -> runAs(owner, command);
     return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());

@@ -8,9 +8,7 @@ import org.apache.spark.sql.connector.catalog.CatalogManager;
 import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
-/**
- * Qualifies partial names with the session's current catalog and schema, as Spark does.
- */
+/** Qualifies partial names with the session's current catalog and schema, as Spark does. */
 final class ObjectNames {
   private final SparkSession session;
   private final CatalogManager catalogs;
@@ -21,12 +19,12 @@ final class ObjectNames {
   }
 
   Securable catalog(List<String> name) {
-    return Securable.named(Securable.Kind.CATALOG, inCatalog(name).subList(0, 1), null);
+    return Securable.catalogObject(Securable.Kind.CATALOG, inCatalog(name).subList(0, 1), null);
   }
 
   Securable schema(List<String> name) {
     boolean isInOther = name.size() > 1 && catalogs.isCatalogRegistered(name.get(0));
-    return Securable.named(Securable.Kind.SCHEMA, isInOther ? name : inCurrent(name), null);
+    return Securable.catalogObject(Securable.Kind.SCHEMA, isInOther ? name : inCurrent(name), null);
   }
 
   Securable table(List<String> name) {
@@ -36,11 +34,12 @@ final class ObjectNames {
       all.addAll(Arrays.asList(catalogs.currentNamespace()));
     }
     all.addAll(name.size() == 1 ? name : inCatalog(name));
-    return Securable.named(Securable.Kind.TABLE, all, null);
+    return Securable.catalogObject(Securable.Kind.TABLE, all, null);
   }
 
   /**
-   * Resolves the table name in a procedure's argument. If the name cannot be parsed, returns the catalog, so that the caller needs rights on the whole catalog.
+   * Resolves the table name in a procedure's argument. If the name cannot be parsed, returns the
+   * catalog, so that the caller needs rights on the whole catalog.
    */
   Securable tableIn(Securable catalog, String table) {
     try {
@@ -51,7 +50,7 @@ final class ObjectNames {
       if (!name.get(0).equalsIgnoreCase(catalog.name().get(0))) {
         name.add(0, catalog.name().get(0));
       }
-      return Securable.named(Securable.Kind.TABLE, name, null);
+      return Securable.catalogObject(Securable.Kind.TABLE, name, null);
     } catch (Exception unreadable) {
       return catalog;
     }

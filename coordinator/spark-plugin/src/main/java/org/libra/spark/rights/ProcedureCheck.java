@@ -18,7 +18,8 @@ import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Checks the rights for a {@code CALL} statement before analysis. {@link RightsCheck} would be too late, because Spark runs procedures during analysis.
+ * Checks the rights for a {@code CALL} statement before analysis. {@link RightsCheck} would be too
+ * late, because Spark runs procedures during analysis.
  */
 public final class ProcedureCheck extends Rule<LogicalPlan> {
   /**

@@ -92,7 +92,8 @@ public final class RequiredRights {
       Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
   /**
-   * Data sources whose data location is known: the table's folder, or an option that matches {@link #SOURCE_OPTIONS}.
+   * Data sources whose data location is known: the table's folder, or an option that matches {@link
+   * #SOURCE_OPTIONS}.
    */
   private static final Set<String> SOURCES_WITH_PLACE =
       Set.of(
@@ -228,7 +229,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for reading a view. The query of a stored view is checked against the view's owner, and that of a temporary view against the caller.
+   * Adds the rights for reading a view. The query of a stored view is checked against the view's
+   * owner, and that of a temporary view against the caller.
    */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
@@ -336,7 +338,7 @@ public final class RequiredRights {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
     if (right == null && !CommandRights.isFree(name)) {
-      need(Right.OWN, Securable.command(name), caller);
+      need(Right.OWN, Securable.adminCommand(name), caller);
     }
     Product product = (Product) command;
     Demand demand = right == Right.CREATE ? toCreate(product) : new Demand(right, false);
@@ -373,7 +375,7 @@ public final class RequiredRights {
       if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(table.catalog().name())) {
         schema.add(0, table.catalog().name());
       }
-      Securable next = Securable.named(Securable.Kind.SCHEMA, schema, null);
+      Securable next = Securable.catalogObject(Securable.Kind.SCHEMA, schema, null);
       if (!next.equals(old)) {
         need(Right.CREATE, next, caller);
       }
@@ -604,7 +606,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the PATH rights for the locations in {@code storage} that differ from the existing ones in {@code known}.
+   * Adds the PATH rights for the locations in {@code storage} that differ from the existing ones in
+   * {@code known}.
    */
   private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
     if (!storage.locationUri().equals(known.locationUri())) {
@@ -616,7 +619,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Requires the PATH right on a whole data source, such as Kafka, if its options do not reveal which data it accesses.
+   * Requires the PATH right on a whole data source, such as Kafka, if its options do not reveal
+   * which data it accesses.
    */
   private void provider(String name, Caller caller) {
     String source = name.toLowerCase(Locale.ROOT);
@@ -652,7 +656,7 @@ public final class RequiredRights {
     } else if (SparkClasses.USER_CODE.contains(source.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     } else if (!SparkClasses.SOURCES_WITHOUT_DATA.contains(source.getClass().getSimpleName())) {
-      need(Right.PATH, Securable.source(source), caller);
+      need(Right.PATH, Securable.dataSource(source), caller);
     }
   }
 
@@ -694,7 +698,7 @@ public final class RequiredRights {
 
   private void schema(List<String> name, Demand demand, Caller caller) {
     Securable.Kind kind = name.size() == 1 ? Securable.Kind.CATALOG : Securable.Kind.SCHEMA;
-    Securable schema = Securable.named(kind, name, null);
+    Securable schema = Securable.catalogObject(kind, name, null);
     if (demand.creates()) {
       need(Right.CREATE, schema.parent(), caller);
     } else if (demand.right() != null) {
@@ -719,7 +723,7 @@ public final class RequiredRights {
             table.catalog().getOrElse(() -> "spark_catalog"),
             table.database().get(),
             table.table());
-    return Securable.named(Securable.Kind.TABLE, name, owner);
+    return Securable.catalogObject(Securable.Kind.TABLE, name, owner);
   }
 
   private static String owner(Table table) {

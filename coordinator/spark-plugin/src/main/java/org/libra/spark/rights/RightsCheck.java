@@ -22,7 +22,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.tables.FreshCachedRows;
+import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.usage.Operations;
 import org.sparkproject.connect.grpc.ServerCall;
 
@@ -107,13 +107,14 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refuses a top-level plan that lacks rights. Plans that Spark builds internally for a view, a command or a cache refresh are skipped, because the enclosing statement is checked.
+   * Refuses a top-level plan that lacks rights. Plans that Spark builds internally for a view, a
+   * command or a cache refresh are skipped, because the enclosing statement is checked.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
         && !isInsideView()
         && !isPartOfCommand()
-        && !FreshCachedRows.isRebuilding()) {
+        && !RefreshStaleCacheEntries.isRebuilding()) {
       refuse(missing, grants, caller);
     }
   }
@@ -198,9 +199,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     return Optional.empty();
   }
 
-  /**
-   * Records the missing rights for Libra's report, and returns the permission error.
-   */
+  /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     Operations.recordMissingRights(missing);
     return Errors.of(ERROR_CLASS, SQL_STATE, message(missing, caller));
@@ -250,14 +249,16 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark is analyzing the query of a view. Checking it now would use the caller's rights instead of the owner's, so it is checked later with the whole plan.
+   * Returns whether Spark is analyzing the query of a view. Checking it now would use the caller's
+   * rights instead of the owner's, so it is checked later with the whole plan.
    */
   private static boolean isInsideView() {
     return CallStack.isInViewResolution();
   }
 
   /**
-   * Returns whether this plan is run internally by a command or procedure that was already checked. For example, CREATE TABLE AS runs a nested INSERT.
+   * Returns whether this plan is run internally by a command or procedure that was already checked.
+   * For example, CREATE TABLE AS runs a nested INSERT.
    */
   private static boolean isPartOfCommand() {
     return CallStack.isInCommand(name -> CommandRights.of(name) != null);

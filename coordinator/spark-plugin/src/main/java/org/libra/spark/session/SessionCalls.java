@@ -31,8 +31,8 @@ import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
-import org.libra.spark.protocol.Definitions.RecordedCall;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
 import org.libra.spark.rights.ClientPlans;
 import scala.Option;
 
@@ -53,7 +53,8 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * Patterns for the text of SQL scripts and {@code EXECUTE IMMEDIATE}, whose inner statements are not visible in the parsed plan.
+   * Patterns for the text of SQL scripts and {@code EXECUTE IMMEDIATE}, whose inner statements are
+   * not visible in the parsed plan.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
 
@@ -62,7 +63,8 @@ final class SessionCalls {
   private final SessionHolder holder;
 
   /**
-   * The recorded requests, by the kind and name of the object that they create. If a request fails, its entry expires unused.
+   * The recorded requests, by the kind and name of the object that they create. If a request fails,
+   * its entry expires unused.
    */
   private final Map<String, RecordedCall> noted =
       CacheBuilder.newBuilder()
@@ -107,7 +109,7 @@ final class SessionCalls {
               call.sql() != null ? call.sql() : new String(call.command(), StandardCharsets.UTF_8));
       boolean readsPredecessor = false;
       for (String view :
-          call.fingerprint() == null ? List.<String>of() : call.fingerprint().views()) {
+          call.fingerprint() == null ? List.<String>of() : call.fingerprint().tempViewsRead()) {
         text.append(' ').append(view);
         readsPredecessor |= view.equalsIgnoreCase(name);
       }
@@ -126,7 +128,8 @@ final class SessionCalls {
   }
 
   /**
-   * A fast pre-check: returns whether the SQL may create a temporary object or add a file. Keywords are matched separately, because SQL comments can stand between them.
+   * A fast pre-check: returns whether the SQL may create a temporary object or add a file. Keywords
+   * are matched separately, because SQL comments can stand between them.
    */
   private static boolean isWorthParsing(String sql) {
     return (TEMPORARY.matcher(sql).find() && CREATE.matcher(sql).find())
@@ -137,7 +140,7 @@ final class SessionCalls {
   void note(Plan sent) {
     Plan plan;
     try {
-      plan = ClientPlans.unpacked(sent);
+      plan = ClientPlans.decompress(sent);
     } catch (IOException unreadable) {
       // Skip the plan. If it creates an object, that object is later reported as not restorable.
       return;

@@ -24,9 +24,7 @@ final class SessionLog {
   /** The kind of an entry that names an object that cannot be restored on another server. */
   static final String LOST = "lost";
 
-  /**
-   * Kinds of session state that can affect any request, even one that does not mention them.
-   */
+  /** Kinds of session state that can affect any request, even one that does not mention them. */
   private static final Set<String> AMBIENT = Set.of("setting", "schema", "path");
 
   /**
@@ -53,8 +51,8 @@ final class SessionLog {
    * The dependencies of a recorded request.
    *
    * @param text the request's text in lower case, which is searched for the names of other objects
-   *
-   * @param readsPredecessor whether the request redefines a view in terms of its previous definition
+   * @param readsPredecessor whether the request redefines a view in terms of its previous
+   *     definition
    */
   record Call(String text, boolean readsPredecessor) {}
 
@@ -85,7 +83,8 @@ final class SessionLog {
   }
 
   /**
-   * Records that an object cannot be restored on another server. A null {@code why} clears that record.
+   * Records that an object cannot be restored on another server. A null {@code why} clears that
+   * record.
    */
   void setLoss(String what, String why) {
     String value = why == null ? "" : Json.write(why);
@@ -117,7 +116,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether the superseded {@code entry} must be kept, because one of {@code calls} or its replacement {@code later} depends on it.
+   * Returns whether the superseded {@code entry} must be kept, because one of {@code calls} or its
+   * replacement {@code later} depends on it.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -125,7 +125,8 @@ final class SessionLog {
   }
 
   /**
-   * Drops each tombstone whose object no earlier entry creates. Tombstones of settings, schema and path stay, because a new session may start with values for them.
+   * Drops each tombstone whose object no earlier entry creates. Tombstones of settings, schema and
+   * path stay, because a new session may start with values for them.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();
@@ -140,7 +141,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a recorded request may depend on an object. The test is conservative: a request that mentions any other object may depend on this one indirectly.
+   * Returns whether a recorded request may depend on an object. The test is conservative: a request
+   * that mentions any other object may depend on this one indirectly.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

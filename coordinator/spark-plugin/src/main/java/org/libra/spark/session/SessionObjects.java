@@ -38,9 +38,9 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SessionPath;
-import org.libra.spark.protocol.Definitions;
-import org.libra.spark.protocol.Definitions.Fingerprint;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionObjectFormats;
+import org.libra.spark.protocol.SessionObjectFormats.Fingerprint;
 import scala.Option;
 import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
@@ -61,8 +61,8 @@ final class SessionObjects {
    * A snapshot of one session object.
    *
    * @param identity compared with {@code equals} to detect a change of the object
-   *
-   * @param definition supplies the JSON from which the object can be recreated, or null if Spark has not kept it
+   * @param definition supplies the JSON from which the object can be recreated, or null if Spark
+   *     has not kept it
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
@@ -163,10 +163,10 @@ final class SessionObjects {
   }
 
   /**
-   * Verifies that a replayed request has recreated the original object. A view also gets its original random seeds back.
+   * Verifies that a replayed request has recreated the original object. A view also gets its
+   * original random seeds back.
    *
    * @param fingerprint the original's fingerprint; null if an older plug-in recorded the request
-   *
    * @throws IllegalStateException if the objects differ
    */
   void compare(String kind, String name, Fingerprint fingerprint) {
@@ -222,7 +222,7 @@ final class SessionObjects {
               .tempVariableManager()
               .create(
                   CollectionConverters.asScala(List.of(name)).toSeq(),
-                  variable(Json.read(definition, Definitions.Variable.class)),
+                  variable(Json.read(definition, SessionObjectFormats.Variable.class)),
                   true);
         }
       }
@@ -232,7 +232,7 @@ final class SessionObjects {
         } else if (kind.equals("function")) {
           register(name, definition);
         } else {
-          putView(name, view(name, Json.read(definition, Definitions.View.class)));
+          putView(name, view(name, Json.read(definition, SessionObjectFormats.View.class)));
         }
       }
       default -> throw new IllegalArgumentException("unknown kind of object: " + kind);
@@ -251,7 +251,8 @@ final class SessionObjects {
   }
 
   /**
-   * Stores a temporary view under exactly this name. Spark's own method may lower-case the name, depending on {@code spark.sql.caseSensitive}.
+   * Stores a temporary view under exactly this name. Spark's own method may lower-case the name,
+   * depending on {@code spark.sql.caseSensitive}.
    */
   private void putView(String name, TemporaryViewRelation view) {
     synchronized (catalog()) {
@@ -269,7 +270,7 @@ final class SessionObjects {
       return null;
     }
     return Json.write(
-        new Definitions.View(
+        new SessionObjectFormats.View(
             table.viewText().get(),
             table.schema().json(),
             table.createVersion(),
@@ -282,7 +283,7 @@ final class SessionObjects {
     return text.isDefined() ? text.get() : null;
   }
 
-  private static TemporaryViewRelation view(String name, Definitions.View view) {
+  private static TemporaryViewRelation view(String name, SessionObjectFormats.View view) {
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new TableIdentifier(name, Option.empty()));
     fields.put("tableType", CatalogTableType.VIEW());
@@ -332,11 +333,11 @@ final class SessionObjects {
     List<String> name = new ArrayList<>(List.of(variable.identifier().namespace()));
     name.add(variable.identifier().name());
     return Json.write(
-        new Definitions.Variable(
+        new SessionObjectFormats.Variable(
             value.dataType().json(), variable.defaultValueSQL(), bytes.getBytes(), name));
   }
 
-  private static VariableDefinition variable(Definitions.Variable variable) {
+  private static VariableDefinition variable(SessionObjectFormats.Variable variable) {
     DataType type = DataType.fromJson(variable.type());
     byte[] bytes = variable.value();
     UnsafeRow row = new UnsafeRow(1);

@@ -12,17 +12,18 @@ import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.grants.Caller;
-import org.libra.spark.protocol.Definitions.RecordedCall;
-import org.libra.spark.protocol.Definitions.Upload;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.NotRestored;
+import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
+import org.libra.spark.protocol.SessionObjectFormats.Upload;
 import org.libra.spark.session.SessionObjects.Found;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Tracks and restores the state of one session. The state is a log of changes since the session's creation.
+ * Tracks and restores the state of one session. The state is a log of changes since the session's
+ * creation.
  */
 final class SessionState {
   private static final Logger LOG = LoggerFactory.getLogger(SessionState.class);
@@ -38,7 +39,8 @@ final class SessionState {
   private List<NotRestored> notRestored;
 
   /**
-   * The previous snapshot of the session's objects. {@link #changes} compares the current objects with it.
+   * The previous snapshot of the session's objects. {@link #changes} compares the current objects
+   * with it.
    */
   private Map<List<String>, Found> known = Map.of();
 
@@ -104,7 +106,7 @@ final class SessionState {
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
-      CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.actAs(), ""));
+      CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.objectOwner(), ""));
       Caller.set(Caller.SESSION_RESTORER);
       try {
         holder.withSession(
@@ -117,7 +119,7 @@ final class SessionState {
         CurrentUserContext.CURRENT_USER().remove();
       }
     }
-    log = new SessionLog(request.last(), entries);
+    log = new SessionLog(request.lastChangeNumber(), entries);
     errors.forEach(
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
@@ -140,7 +142,8 @@ final class SessionState {
   }
 
   /**
-   * Restores one log entry. A failure is put into {@code errors}; a success clears an earlier failure of the same object.
+   * Restores one log entry. A failure is put into {@code errors}; a success clears an earlier
+   * failure of the same object.
    */
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     try {
@@ -178,7 +181,8 @@ final class SessionState {
   }
 
   /**
-   * Appends the session's latest changes to the log, and returns the entries with a sequence number above {@code since}.
+   * Appends the session's latest changes to the log, and returns the entries with a sequence number
+   * above {@code since}.
    */
   synchronized SessionMessages.Changes changes(long since) {
     uploads.save(log);
@@ -235,7 +239,8 @@ final class SessionState {
   /**
    * Logs the removal of an object.
    *
-   * @param loss null if the object was dropped; otherwise the reason why its new definition cannot be restored
+   * @param loss null if the object was dropped; otherwise the reason why its new definition cannot
+   *     be restored
    */
   private void remove(String kind, String name, String loss) {
     log.add(kind, name, "", null);
@@ -258,7 +263,8 @@ final class SessionState {
   private SessionLog.Entry entry(SessionMessages.Entry message)
       throws IOException, GeneralSecurityException {
     String value = secrets.reveal(message.value());
-    SessionLog.Call call = message.call() ? SessionCalls.dependencies(message.name(), value) : null;
+    SessionLog.Call call =
+        message.holdsRecordedCall() ? SessionCalls.dependencies(message.name(), value) : null;
     return new SessionLog.Entry(message.number(), message.kind(), message.name(), value, call);
   }
 }

@@ -38,7 +38,8 @@ public final class SessionStates {
   private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
 
   /**
-   * How long this server refuses the calls of a session that is moving away. By then the move has ended, and Libra needs access again to cancel leftover statements.
+   * How long this server refuses the calls of a session that is moving away. By then the move has
+   * ended, and Libra needs access again to cancel leftover statements.
    */
   private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -87,17 +88,17 @@ public final class SessionStates {
    *
    * @return {@link SessionMessages.Changes} as JSON; an empty text if there is no such session
    */
-  public static String changes(SessionMessages.ChangesRequest request) {
+  public static String changesAsJson(SessionMessages.ChangesRequest request) {
     SessionState state = state(request.user(), request.session());
     if (state == null) {
       return "";
     }
-    if (Boolean.TRUE.equals(request.handOver())) {
+    if (Boolean.TRUE.equals(request.movingToOtherServer())) {
       HANDED_OVER.put(state, System.nanoTime());
-    } else if (request.handOver() != null) {
+    } else if (request.movingToOtherServer() != null) {
       HANDED_OVER.remove(state);
     }
-    return Json.write(state.changes(request.since()));
+    return Json.write(state.changes(request.lastKnownChange()));
   }
 
   /**

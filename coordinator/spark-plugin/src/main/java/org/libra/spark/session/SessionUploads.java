@@ -28,16 +28,18 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.storage.BlockData;
 import org.apache.spark.storage.BlockManager;
 import org.apache.spark.storage.CacheId;
-import org.libra.spark.protocol.Definitions.Upload;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.SessionObjectFormats.Upload;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python modules and jars.
+ * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python
+ * modules and jars.
  *
- * <p>Copies are stored in the warehouse folder, which all Spark servers of a catalog can read. Each copy is encrypted with its own key, which the coordinators store.
+ * <p>Copies are stored in the warehouse folder, which all Spark servers of a catalog can read. Each
+ * copy is encrypted with its own key, which the coordinators store.
  */
 final class SessionUploads {
   static final String KIND = "upload";
@@ -50,7 +52,8 @@ final class SessionUploads {
   private static final int KEY_BYTES = 32;
 
   /**
-   * The suffix of the folder that holds an upload's reference count: one empty file for each additional session that uses it.
+   * The suffix of the folder that holds an upload's reference count: one empty file for each
+   * additional session that uses it.
    */
   private static final String SHARED = ".shared";
 
@@ -107,7 +110,8 @@ final class SessionUploads {
   }
 
   /**
-   * Throws if {@code bytes} exceeds the limit in the setting {@code key}. The limit is read from the server's SparkConf, so sessions cannot raise it.
+   * Throws if {@code bytes} exceeds the limit in the setting {@code key}. The limit is read from
+   * the server's SparkConf, so sessions cannot raise it.
    */
   private static void checkLimit(long bytes, String key, String byDefault) throws IOException {
     long limit = SparkEnv.get().conf().getSizeAsBytes(key, byDefault);
@@ -157,9 +161,7 @@ final class SessionUploads {
     }
   }
 
-  /**
-   * Returns an AES-CTR cipher. A zero IV is safe, because each key encrypts only one file.
-   */
+  /** Returns an AES-CTR cipher. A zero IV is safe, because each key encrypts only one file. */
   private static Cipher cipher(int mode, byte[] key) throws GeneralSecurityException {
     Cipher cipher = Cipher.getInstance("AES/CTR/NoPadding");
     cipher.init(mode, new SecretKeySpec(key, "AES"), new IvParameterSpec(new byte[16]));
@@ -182,9 +184,7 @@ final class SessionUploads {
     Files.deleteIfExists(copy);
   }
 
-  /**
-   * Increments the reference count of an upload that a cloned session shares with its original.
-   */
+  /** Increments the reference count of an upload that a cloned session shares with its original. */
   void share(Upload upload) throws IOException {
     Path reference = new Path(upload.file() + SHARED, UUID.randomUUID().toString());
     folder.files(reference).create(reference).close();
@@ -202,7 +202,8 @@ final class SessionUploads {
   }
 
   /**
-   * Decrements an upload's reference count, or deletes the file if this was its last user. In an object store two concurrent decrements can count as one, which only leaks the file.
+   * Decrements an upload's reference count, or deletes the file if this was its last user. In an
+   * object store two concurrent decrements can count as one, which only leaks the file.
    */
   private void release(Path file) throws IOException {
     FileSystem files = folder.files(file);

@@ -6,7 +6,8 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.connect.service.SessionHolder;
 
 /**
- * The folder {@code _libra} in Spark's warehouse folder. All Spark servers of one catalog can read it.
+ * The folder {@code _libra} in Spark's warehouse folder. All Spark servers of one catalog can read
+ * it.
  */
 record SharedFolder(SessionHolder holder) {
   Path path(String name) {

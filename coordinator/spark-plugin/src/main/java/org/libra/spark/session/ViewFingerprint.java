@@ -39,7 +39,7 @@ import org.apache.spark.sql.types.ObjectType;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.protocol.Definitions.Fingerprint;
+import org.libra.spark.protocol.SessionObjectFormats.Fingerprint;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -72,9 +72,7 @@ final class ViewFingerprint {
 
   private final Hasher hash = Hashing.sha256().newHasher();
 
-  /**
-   * Maps expression ids, which differ between JVMs, to stable labels for the hash.
-   */
+  /** Maps expression ids, which differ between JVMs, to stable labels for the hash. */
   private final Map<Object, String> labels = new HashMap<>();
 
   private final SortedSet<String> tables = new TreeSet<>();
@@ -102,7 +100,7 @@ final class ViewFingerprint {
           return seed;
         });
     return new Fingerprint(
-        SparkVersion.running(),
+        SparkVersion.runtimeVersion(),
         found.hash.hash().toString(),
         outline,
         List.copyOf(found.views),
@@ -113,9 +111,9 @@ final class ViewFingerprint {
   /** Returns whether the plan has this fingerprint. */
   static boolean matches(LogicalPlan plan, Fingerprint other) {
     Fingerprint own = of(plan);
-    return own.spark().equals(other.spark())
-        ? own.plan().equals(other.plan())
-        : own.outline().equals(other.outline());
+    return own.sparkVersion().equals(other.sparkVersion())
+        ? own.planHash().equals(other.planHash())
+        : own.columnsAndSourcesHash().equals(other.columnsAndSourcesHash());
   }
 
   /** Returns whether the plan reads a table of this name, in any schema. */
@@ -127,13 +125,14 @@ final class ViewFingerprint {
   }
 
   /**
-   * Returns the plan with the random seeds of the original view, so that {@code rand()} and {@code uuid()} give the same values after a failover.
+   * Returns the plan with the random seeds of the original view, so that {@code rand()} and {@code
+   * uuid()} give the same values after a failover.
    */
   static LogicalPlan withSeeds(LogicalPlan plan, Fingerprint fingerprint) {
     if (fingerprint == null) {
       return plan;
     }
-    Iterator<Long> seeds = fingerprint.seeds().iterator();
+    Iterator<Long> seeds = fingerprint.randomSeeds().iterator();
     return mapSeeds(plan, seed -> seeds.hasNext() ? seeds.next() : seed);
   }
 
@@ -173,7 +172,7 @@ final class ViewFingerprint {
   private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
     add(plan.nodeName());
     for (LogicalPlan child : CollectionConverters.asJava(plan.children())) {
-      addPlan(child, !SparkClasses.NODES_WITH_NAMED_COLUMNS.contains(plan.nodeName()));
+      addPlan(child, !SparkClasses.NODES_WITH_EXPLICIT_COLUMNS.contains(plan.nodeName()));
     }
     String table = tableName(plan);
     if (table != null) {
@@ -301,7 +300,7 @@ final class ViewFingerprint {
   }
 
   private static boolean isPartOfPlans(Product node) {
-    return node instanceof Expression || SparkClasses.isPartOfPlans(node.getClass());
+    return node instanceof Expression || SparkClasses.isStatelessPlanClass(node.getClass());
   }
 
   private void addSorted(scala.collection.Iterable<?> values) {

@@ -13,7 +13,7 @@ import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.usage.Operations;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -21,9 +21,13 @@ import org.slf4j.LoggerFactory;
 /**
  * A read-write lock between Spark servers, made of empty files in a shared folder.
  *
- * <p>It uses Lamport's bakery algorithm: each contender creates a numbered ticket file, and waits until no conflicting ticket has a lower number. The file system must list new files at once, but needs neither atomic creation nor modification times.
+ * <p>It uses Lamport's bakery algorithm: each contender creates a numbered ticket file, and waits
+ * until no conflicting ticket has a lower number. The file system must list new files at once, but
+ * needs neither atomic creation nor modification times.
  *
- * <p>Each contender also writes heartbeat files. A waiter deletes a ticket that has had no new heartbeat for {@link #DEAD_AFTER_NANOS}. A deleted ticket is never recreated, so its owner can detect the loss.
+ * <p>Each contender also writes heartbeat files. A waiter deletes a ticket that has had no new
+ * heartbeat for {@link #DEAD_AFTER_NANOS}. A deleted ticket is never recreated, so its owner can
+ * detect the loss.
  */
 public final class FileSystemLock {
   private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
@@ -57,9 +61,7 @@ public final class FileSystemLock {
   private volatile Path ticket;
   private Path heartbeat;
 
-  /**
-   * The ids of the operations that are ahead of this one in the lock's queue.
-   */
+  /** The ids of the operations that are ahead of this one in the lock's queue. */
   private volatile Set<String> earlier = Set.of();
 
   private FileSystemLock(String table, FileSystem fs, Path folder, boolean isExclusive) {
@@ -80,7 +82,7 @@ public final class FileSystemLock {
   public static FileSystemLock take(String table, FileSystem fs, Path folder, boolean isExclusive)
       throws IOException, InterruptedException {
     FileSystemLock lock = new FileSystemLock(table, fs, folder, isExclusive);
-    try (Operations.Wait wait = Operations.beginLockWait(table, () -> lock.earlier)) {
+    try (Operations.LockWaitScope wait = Operations.beginLockWait(table, () -> lock.earlier)) {
       lock.chooseNumber();
       lock.startHeartbeats();
       lock.await();
@@ -94,7 +96,8 @@ public final class FileSystemLock {
   private void chooseNumber() throws IOException {
     // Put the operation id into the file name, so that waiters can report who blocks them. Batches
     // have no such id.
-    String name = (isExclusive ? EXCLUSIVE : SHARED) + Driver.requestId() + OPERATION_END + id;
+    String name =
+        (isExclusive ? EXCLUSIVE : SHARED) + DriverContext.requestId() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
     ticket = choosing;
     Folders.createEmptyFile(fs, choosing);
@@ -237,7 +240,8 @@ public final class FileSystemLock {
   }
 
   /**
-   * Throws if another server has broken this lock because its heartbeats stopped, for example during a long pause. Call this before each step that deletes or publishes files.
+   * Throws if another server has broken this lock because its heartbeats stopped, for example
+   * during a long pause. Call this before each step that deletes or publishes files.
    */
   public void checkStillHeld() throws IOException {
     if (!fs.exists(ticket)) {

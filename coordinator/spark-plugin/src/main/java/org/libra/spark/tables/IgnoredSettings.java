@@ -23,7 +23,9 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Ignores a session's attempt to set the commit protocol to Spark's default, and returns a warning.
  *
- * <p>Many programs set it out of habit, and the plug-in's protocols extend Spark's anyway. Any other value is refused. This rule handles SQL {@code SET}; {@link WarningServerCall} handles Spark Connect's Config requests.
+ * <p>Many programs set it out of habit, and the plug-in's protocols extend Spark's anyway. Any
+ * other value is refused. This rule handles SQL {@code SET}; {@link WarningServerCall} handles
+ * Spark Connect's Config requests.
  */
 public final class IgnoredSettings extends Rule<LogicalPlan> {
   private static final Logger LOG = LoggerFactory.getLogger(IgnoredSettings.class);
@@ -40,7 +42,8 @@ public final class IgnoredSettings extends Rule<LogicalPlan> {
   }
 
   /**
-   * Sets the plug-in's commit protocol again if a batch program has changed it to Spark's default with {@code conf.set}.
+   * Sets the plug-in's commit protocol again if a batch program has changed it to Spark's default
+   * with {@code conf.set}.
    */
   static void undo(SparkSession session) {
     SQLConf conf = session.sessionState().conf();
@@ -66,10 +69,10 @@ public final class IgnoredSettings extends Rule<LogicalPlan> {
   }
 
   /** Wraps a call of Spark Connect, and adds a warning to its response for each ignored setting. */
-  public static final class Call<Q, A> extends SimpleForwardingServerCall<Q, A> {
+  public static final class WarningServerCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     private final List<String> warnings = new ArrayList<>();
 
-    public Call(ServerCall<Q, A> call) {
+    public WarningServerCall(ServerCall<Q, A> call) {
       super(call);
     }
 

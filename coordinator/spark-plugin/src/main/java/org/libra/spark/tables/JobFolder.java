@@ -17,7 +17,7 @@ import org.apache.hadoop.fs.Path;
  */
 public final class JobFolder {
   /** The name of the folder in a table that contains the folders of all jobs. */
-  public static final String PARENT_NAME = "_temporary";
+  public static final String TEMPORARY_FOLDER = "_temporary";
 
   /** Hadoop creates this file at the end of a commit. */
   static final String SUCCESS = "_SUCCESS";
@@ -39,16 +39,15 @@ public final class JobFolder {
   private static final Pattern JOB_ID =
       Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
 
-  /**
-   * The age after which another job's temporary folder counts as abandoned, and is deleted.
-   */
+  /** The age after which another job's temporary folder counts as abandoned, and is deleted. */
   private static final long ABANDONED_AFTER_MS = TimeUnit.DAYS.toMillis(7);
 
   private final FileSystem fs;
   private final Path path;
 
   /**
-   * A marker file, created when the job starts. If it is missing at commit time, somebody has deleted the job's folder.
+   * A marker file, created when the job starts. If it is missing at commit time, somebody has
+   * deleted the job's folder.
    */
   private final Path mark;
 
@@ -62,7 +61,7 @@ public final class JobFolder {
    * Returns the number N for a job's folder {@code _temporary/N}. It is derived from the job's id,
    * which is a random UUID.
    */
-  public static int number(String jobId) {
+  public static int folderNumber(String jobId) {
     return jobId.hashCode() & Integer.MAX_VALUE;
   }
 
@@ -116,7 +115,8 @@ public final class JobFolder {
   }
 
   /**
-   * Deletes this job's folder and abandoned folders of other jobs. Also deletes {@code _temporary} if it is then empty.
+   * Deletes this job's folder and abandoned folders of other jobs. Also deletes {@code _temporary}
+   * if it is then empty.
    */
   public void remove() throws IOException {
     Path all = path.getParent();
@@ -163,13 +163,13 @@ public final class JobFolder {
    */
   static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path folder) throws IOException {
     Set<String> jobs = new HashSet<>();
-    for (FileStatus job : Folders.list(fs, new Path(folder, PARENT_NAME))) {
+    for (FileStatus job : Folders.list(fs, new Path(folder, TEMPORARY_FOLDER))) {
       jobs.add(job.getPath().getName());
     }
     for (FileStatus entry : Folders.list(fs, folder)) {
       String name = entry.getPath().getName();
       if (name.startsWith(STAGING)) {
-        jobs.add(String.valueOf(number(name.substring(STAGING.length()))));
+        jobs.add(String.valueOf(folderNumber(name.substring(STAGING.length()))));
       }
     }
     // _temporary/0 belongs to a Spark without the plug-in. Its job may still be running.
@@ -191,7 +191,7 @@ public final class JobFolder {
       boolean isOfJobs =
           entry.isDirectory()
               ? hasOnlyFilesOf(jobs, fs, entry.getPath())
-              : job.find() && jobs.contains(String.valueOf(number(job.group())));
+              : job.find() && jobs.contains(String.valueOf(folderNumber(job.group())));
       if (!isOfJobs) {
         return false;
       }

@@ -33,16 +33,18 @@ import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Runs a statement while holding its table locks, and then gives the changed tables new versions. The locks are released even if the statement fails.
+ * Runs a statement while holding its table locks, and then gives the changed tables new versions.
+ * The locks are released even if the statement fails.
  *
- * <p>Deadlocks are impossible, because table locks are taken in name order, and always before commit locks. A waiting statement can be cancelled.
+ * <p>Deadlocks are impossible, because table locks are taken in name order, and always before
+ * commit locks. A waiting statement can be cancelled.
  */
 public final class LockedCommand implements ExternalCommandRunner {
   private static final Logger LOG = LoggerFactory.getLogger(LockedCommand.class);
@@ -70,7 +72,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   private final SortedMap<String, Boolean> needed = new TreeMap<>();
 
   /**
-   * The tables that the statement changes outside of the commit protocol, for example by DDL. They get new versions afterwards.
+   * The tables that the statement changes outside of the commit protocol, for example by DDL. They
+   * get new versions afterwards.
    */
   private final Set<TableIdentifier> changedTables = new HashSet<>();
 
@@ -108,14 +111,16 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Records that the statement may create this table, so that leftovers of a crashed attempt are removed from its folder first.
+   * Records that the statement may create this table, so that leftovers of a crashed attempt are
+   * removed from its folder first.
    */
   void creates(TableIdentifier table, Option<URI> location) {
     created.put(table, location);
   }
 
   /**
-   * Records the table's location, format and columns. The statement fails if they have changed by the time it has its locks.
+   * Records the table's location, format and columns. The statement fails if they have changed by
+   * the time it has its locks.
    */
   void reliesOn(TableIdentifier table) {
     assumed.put(table, layout(table));
@@ -150,13 +155,11 @@ public final class LockedCommand implements ExternalCommandRunner {
    * null.
    */
   public static LockedCommand current() {
-    String key = Driver.localProperty(PROPERTY);
+    String key = DriverContext.localProperty(PROPERTY);
     return key == null ? null : RUNNING.get(key);
   }
 
-  /**
-   * Throws if another server has broken one of this statement's locks as expired.
-   */
+  /** Throws if another server has broken one of this statement's locks as expired. */
   public void checkLocks() throws IOException {
     for (FileSystemLock lock : held) {
       lock.checkStillHeld();
@@ -172,7 +175,7 @@ public final class LockedCommand implements ExternalCommandRunner {
    * Runs an action when the statement has ended, before its locks are released. The action must not
    * fail.
    */
-  public void atEnd(Runnable action) {
+  public void runAtEnd(Runnable action) {
     atEnd.push(action);
   }
 
@@ -228,8 +231,8 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
     removeFilesOfDeadWriters(conf);
     checkLocks();
-    atEnd(() -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
-    TableVersions.change(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
+    runAtEnd(() -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
+    TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
   }
 
   /**
@@ -258,7 +261,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the folder of each changed table. A table that does not exist yet gets its default location in the warehouse.
+   * Returns the folder of each changed table. A table that does not exist yet gets its default
+   * location in the warehouse.
    */
   private Map<TableIdentifier, Path> folders() {
     Map<TableIdentifier, Path> folders = new HashMap<>();
@@ -274,16 +278,17 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Creates the version marker of a managed table, or removes that of a dropped table. External tables get none, because the plug-in must not write next to their folders.
+   * Creates the version marker of a managed table, or removes that of a dropped table. External
+   * tables get none, because the plug-in must not write next to their folders.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
       CatalogTable table = table(name, session);
       if (table == null) {
-        TableNotes.remove(folder, conf);
+        TableVersionFiles.remove(folder, conf);
       } else if (table.tableType() == CatalogTableType.MANAGED()
           && folder.equals(new Path(catalog().defaultTablePath(name)))) {
-        TableNotes.createIfMissing(folder, conf);
+        TableVersionFiles.createIfMissing(folder, conf);
       }
     } catch (Exception error) {
       // This error is harmless: without a version, the table's files are listed for each statement.
@@ -314,12 +319,12 @@ public final class LockedCommand implements ExternalCommandRunner {
     await(
         () -> {
           handle.takeUnlessInterrupted();
-          atEnd(handle::release);
+          runAtEnd(handle::release);
           if (TableSettings.sharesCatalog()) {
             Path folder = lockFolder(name);
             FileSystem fs = folder.getFileSystem(session.sessionState().newHadoopConf());
             FileSystemLock lock = FileSystemLock.take(name, fs, folder, isExclusive);
-            atEnd(lock::release);
+            runAtEnd(lock::release);
             held.add(lock);
           }
         });
@@ -342,12 +347,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     void run() throws IOException, InterruptedException;
   }
 
-  /**
-   * Runs a blocking action, and lets {@link #cancel} interrupt it.
-   */
+  /** Runs a blocking action, and lets {@link #cancel} interrupt it. */
   private static void await(Wait wait) {
     Thread thread = Thread.currentThread();
-    String operation = Driver.operationId();
+    String operation = DriverContext.operationId();
     WAITING.put(thread, operation);
     Exception failure = null;
     try {
@@ -361,10 +364,11 @@ public final class LockedCommand implements ExternalCommandRunner {
       // interrupt.
       Thread.interrupted();
       // Fail like a cancelled job, so that Libra knows that nothing was written.
-      throw Errors.unchecked(SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, operation));
+      throw Errors.throwUnchecked(
+          SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, operation));
     }
     if (failure != null) {
-      throw Errors.unchecked(failure);
+      throw Errors.throwUnchecked(failure);
     }
   }
 }

@@ -35,9 +35,12 @@ import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds the locks that a statement needs, and wraps the statement in a {@link LockedCommand}. Statements that replace, create or drop the same table then run one after the other.
+ * Finds the locks that a statement needs, and wraps the statement in a {@link LockedCommand}.
+ * Statements that replace, create or drop the same table then run one after the other.
  *
- * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol} isolates it. An INSERT into a partitioned table takes a shared lock, because a concurrent overwrite drops partitions from the catalog.
+ * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol}
+ * isolates it. An INSERT into a partitioned table takes a shared lock, because a concurrent
+ * overwrite drops partitions from the catalog.
  */
 public final class TableLockRule extends Rule<LogicalPlan> {
 
@@ -103,9 +106,9 @@ public final class TableLockRule extends Rule<LogicalPlan> {
       locked.changes(new Path(refresh.path()));
     } else if (SparkClasses.CREATE_TABLE.contains(name)) {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
-    } else if (SparkClasses.EXCLUSIVE_TABLE_CHANGES.contains(name)
-        || SparkClasses.SHARED_TABLE_CHANGES.contains(name)) {
-      addTables(command, SparkClasses.EXCLUSIVE_TABLE_CHANGES.contains(name), locked);
+    } else if (SparkClasses.EXCLUSIVE_LOCK_COMMANDS.contains(name)
+        || SparkClasses.SHARED_LOCK_COMMANDS.contains(name)) {
+      addTables(command, SparkClasses.EXCLUSIVE_LOCK_COMMANDS.contains(name), locked);
     }
   }
 
@@ -148,7 +151,8 @@ public final class TableLockRule extends Rule<LogicalPlan> {
   }
 
   /**
-   * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads. Spark's check misses subqueries, reads by path, and some uncached tables.
+   * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads.
+   * Spark's check misses subqueries, reads by path, and some uncached tables.
    */
   private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
     CatalogTable table = LockedCommand.table(name, session);
@@ -158,10 +162,10 @@ public final class TableLockRule extends Rule<LogicalPlan> {
       return;
     }
     Path folder = new Path(table.location());
-    for (LogicalPlan node : PlanRewrite.nodes(query)) {
-      FileIndex list = FreshFileLists.listOf(node);
+    for (LogicalPlan node : PlanRewrite.allNodes(query)) {
+      FileIndex list = RefreshFileLists.listOf(node);
       if (list != null && list.rootPaths().exists(root -> Folders.contains(folder, root))) {
-        throw Errors.unchecked(
+        throw Errors.throwUnchecked(
             (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
       }
     }

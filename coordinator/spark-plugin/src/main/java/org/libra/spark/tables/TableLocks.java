@@ -6,7 +6,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.usage.Operations;
 
 /** The read-write locks of this server, by name. An unused lock takes no memory. */
@@ -34,7 +34,7 @@ public final class TableLocks {
     private final String name;
     private final Table table;
     private final boolean exclusive;
-    private final String operation = Driver.operationId();
+    private final String operation = DriverContext.operationId();
 
     private Handle(String name, Table table, boolean exclusive) {
       this.name = name;
@@ -48,7 +48,7 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     public void take() {
-      try (Operations.Wait wait = Operations.beginLockWait(name, () -> table.holders)) {
+      try (Operations.LockWaitScope wait = Operations.beginLockWait(name, () -> table.holders)) {
         lock().lock();
       }
       table.holders.add(operation);
@@ -56,7 +56,7 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     void takeUnlessInterrupted() throws InterruptedException {
-      try (Operations.Wait wait = Operations.beginLockWait(name, () -> table.holders)) {
+      try (Operations.LockWaitScope wait = Operations.beginLockWait(name, () -> table.holders)) {
         lock().lockInterruptibly();
       }
       table.holders.add(operation);

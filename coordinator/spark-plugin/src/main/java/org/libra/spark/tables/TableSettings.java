@@ -6,7 +6,8 @@ import org.apache.spark.sql.internal.SQLConf;
 import scala.Tuple2;
 
 /**
- * Configures Spark for concurrent use of tables. Values that the operator has set are kept, except that Spark's default commit protocol is replaced by the plug-in's.
+ * Configures Spark for concurrent use of tables. Values that the operator has set are kept, except
+ * that Spark's default commit protocol is replaced by the plug-in's.
  */
 public final class TableSettings {
   /**
@@ -16,7 +17,8 @@ public final class TableSettings {
   private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
 
   /**
-   * The setting by which the operator promises that all writers of the catalog use this plug-in. If true, file lists are cached until the next write. Otherwise each statement lists the files.
+   * The setting by which the operator promises that all writers of the catalog use this plug-in. If
+   * true, file lists are cached until the next write. Otherwise each statement lists the files.
    */
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
@@ -42,16 +44,12 @@ public final class TableSettings {
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
-  /**
-   * Returns whether this server uses the plug-in's commit protocol.
-   */
+  /** Returns whether this server uses the plug-in's commit protocol. */
   static boolean commitsWrites() {
     return commitsWrites;
   }
 
-  /**
-   * Returns whether a table's file list is cached until the next write to the table.
-   */
+  /** Returns whether a table's file list is cached until the next write to the table. */
   static boolean keepsFileLists() {
     return keepsFileLists;
   }

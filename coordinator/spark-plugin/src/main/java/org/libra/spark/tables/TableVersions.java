@@ -25,7 +25,8 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Reads and changes table versions. A version is a token that changes with each write, and so invalidates cached file lists. {@link TableVersionFiles} stores it.
+ * Reads and changes table versions. A version is a token that changes with each write, and so
+ * invalidates cached file lists. {@link TableVersionFiles} stores it.
  */
 public final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
@@ -47,9 +48,7 @@ public final class TableVersions {
     }
   }
 
-  /**
-   * The latest version that this server has seen, by table folder.
-   */
+  /** The latest version that this server has seen, by table folder. */
   private static final Cache<Path, Version> SEEN =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
@@ -57,15 +56,14 @@ public final class TableVersions {
 
   private TableVersions() {}
 
-  /**
-   * Returns a counter of this server's finished writes, to tables with or without a version.
-   */
+  /** Returns a counter of this server's finished writes, to tables with or without a version. */
   static long changes() {
     return CHANGES.get();
   }
 
   /**
-   * Returns the current version of the table that a plan node reads. Null if the table has no reliable version, so that its files must be listed.
+   * Returns the current version of the table that a plan node reads. Null if the table has no
+   * reliable version, so that its files must be listed.
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
@@ -73,7 +71,7 @@ public final class TableVersions {
       return null;
     }
     try {
-      String name = TableNotes.version(folder, session.sessionState().newHadoopConf());
+      String name = TableVersionFiles.version(folder, session.sessionState().newHadoopConf());
       if (name.isEmpty()) {
         return null;
       }
@@ -91,7 +89,8 @@ public final class TableVersions {
   }
 
   /**
-   * Returns the folder of the managed table that a plan node reads. Null for other nodes, and if table versions are turned off.
+   * Returns the folder of the managed table that a plan node reads. Null for other nodes, and if
+   * table versions are turned off.
    */
   static Path folder(LogicalPlan node) {
     if (!TableSettings.keepsFileLists()
@@ -122,7 +121,7 @@ public final class TableVersions {
   /**
    * Runs an action that changes files in these folders, and gives the affected tables new versions.
    */
-  public static void change(Set<Path> folders, Configuration conf, Runnable change) {
+  public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
     Change noted = new Change(TableSettings.keepsFileLists() ? folders : Set.of(), conf);
     try {
       noted.begin();
@@ -147,19 +146,21 @@ public final class TableVersions {
     }
 
     void begin() throws IOException {
-      for (TableNotes notes : notes()) {
+      for (TableVersionFiles notes : notes()) {
         begun.add(notes.noteChange());
       }
     }
 
     /**
-     * Writes new versions and removes the "changing" markers, even after a failed write. An I/O error is only logged, because the rows may already be committed; the leftover marker then prevents caching.
+     * Writes new versions and removes the "changing" markers, even after a failed write. An I/O
+     * error is only logged, because the rows may already be committed; the leftover marker then
+     * prevents caching.
      */
     void end() {
       try {
         // Look up the version folders again: a table may have got its first version during the
         // write.
-        for (TableNotes notes : notes()) {
+        for (TableVersionFiles notes : notes()) {
           notes.newVersion();
         }
         for (Path note : begun) {
@@ -170,10 +171,10 @@ public final class TableVersions {
       }
     }
 
-    private List<TableNotes> notes() throws IOException {
-      List<TableNotes> all = new ArrayList<>();
+    private List<TableVersionFiles> notes() throws IOException {
+      List<TableVersionFiles> all = new ArrayList<>();
       for (Path folder : folders) {
-        all.addAll(TableNotes.around(folder, conf));
+        all.addAll(TableVersionFiles.around(folder, conf));
       }
       return all;
     }

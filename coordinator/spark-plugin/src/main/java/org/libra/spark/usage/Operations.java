@@ -23,8 +23,8 @@ import org.apache.spark.scheduler.SparkListenerStageSubmitted;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.apache.spark.scheduler.SparkListenerTaskStart;
 import org.apache.spark.scheduler.TaskSetManager;
-import org.libra.spark.common.Driver;
-import org.libra.spark.common.RecentEntries;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.protocol.GrantMessages;
@@ -52,9 +52,10 @@ public final class Operations extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * The rights that users have lacked since the last {@link #takeMissingRights}. They are kept apart from the operations, because a short operation can end between two polls.
+   * The rights that users have lacked since the last {@link #takeMissingRights}. They are kept
+   * apart from the operations, because a short operation can end between two polls.
    */
-  private static final Map<RequiredRight, Boolean> MISSING = RecentEntries.upTo(1_000);
+  private static final Map<RequiredRight, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
 
   /**
    * The ends of a linked list of all operations, ordered by their last change. Libra polls often,
@@ -65,12 +66,13 @@ public final class Operations extends SparkListener {
   private static Operation newest;
 
   /**
-   * The sequence number of the latest change. It starts from the current time, so that it keeps rising after a restart.
+   * The sequence number of the latest change. It starts from the current time, so that it keeps
+   * rising after a restart.
    */
   private static long changes = System.currentTimeMillis() * 1000;
 
   /** Maps the id of each stage to the id of its operation. */
-  private final Map<Integer, String> stages = RecentEntries.upTo(MAX_OPERATIONS);
+  private final Map<Integer, String> stages = BoundedMaps.withMaxSize(MAX_OPERATIONS);
 
   private final int coresPerTask;
 
@@ -88,7 +90,7 @@ public final class Operations extends SparkListener {
     String operation =
         event.properties() == null
             ? null
-            : event.properties().getProperty(Driver.JOB_GROUP_PROPERTY);
+            : event.properties().getProperty(DriverContext.JOB_GROUP_PROPERTY);
     if (operation != null) {
       stages.put(event.stageInfo().stageId(), operation);
     }
@@ -145,18 +147,19 @@ public final class Operations extends SparkListener {
   /**
    * Records that the operation of this thread waits for the lock of a table.
    *
-   * @param others gives the ids of the operations that currently block it
+   * @param blockingOperations gives the ids of the operations that currently block it
    * @return an object that the caller must close when the wait has ended
    */
-  public static Wait beginLockWait(String table, Supplier<Collection<String>> others) {
-    Wait wait = new Wait(Driver.operationId(), table, others);
+  public static LockWaitScope beginLockWait(
+      String table, Supplier<Collection<String>> blockingOperations) {
+    LockWaitScope wait = new LockWaitScope(DriverContext.operationId(), table, blockingOperations);
     change(wait.id, it -> it.wait = wait);
     return wait;
   }
 
   /** Notes the tables that the operation of this thread uses. */
   public static void recordTables(Set<String> reads, Set<String> writes) {
-    change(Driver.operationId(), it -> it.recordTables(reads, writes));
+    change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
   }
 
   /** Records the rights that a request lacks. Rights that no grant can give are left out. */
@@ -168,7 +171,9 @@ public final class Operations extends SparkListener {
     grantable.forEach(need -> MISSING.put(need, true));
     // A request without an operation, such as an analysis, gets a random id.
     String operation =
-        Driver.operationId().isEmpty() ? UUID.randomUUID().toString() : Driver.operationId();
+        DriverContext.operationId().isEmpty()
+            ? UUID.randomUUID().toString()
+            : DriverContext.operationId();
     recordMissingRights(operation, grantable);
   }
 
@@ -239,7 +244,7 @@ public final class Operations extends SparkListener {
       if (entry instanceof TaskSetManager) {
         Properties properties = ((TaskSetManager) entry).taskSet().properties();
         String operation =
-            properties == null ? null : properties.getProperty(Driver.JOB_GROUP_PROPERTY);
+            properties == null ? null : properties.getProperty(DriverContext.JOB_GROUP_PROPERTY);
         if (operation != null && entry.runningTasks() > 0) {
           tasks.merge(operation, entry.runningTasks(), Integer::sum);
         }
@@ -260,7 +265,7 @@ public final class Operations extends SparkListener {
     private final Set<String> reads = new TreeSet<>();
     private final Set<String> writes = new TreeSet<>();
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
-    private Wait wait;
+    private LockWaitScope wait;
 
     /**
      * The number of the operation's last change, and the {@link System#nanoTime} of that change.
@@ -363,22 +368,21 @@ public final class Operations extends SparkListener {
   }
 
   /** An operation's wait for the lock of a table. */
-  public static final class Wait implements AutoCloseable {
+  public static final class LockWaitScope implements AutoCloseable {
     private final String id;
     private final String table;
-    private final Supplier<Collection<String>> others;
+    private final Supplier<Collection<String>> blockingOperations;
 
-    private Wait(String id, String table, Supplier<Collection<String>> others) {
+    private LockWaitScope(
+        String id, String table, Supplier<Collection<String>> blockingOperations) {
       this.id = id;
       this.table = table;
-      this.others = others;
+      this.blockingOperations = blockingOperations;
     }
 
-    /**
-     * Describes the wait for the operations report; null if no operation blocks this one.
-     */
+    /** Describes the wait for the operations report; null if no operation blocks this one. */
     private OperationsReport.LockWait report() {
-      Collection<String> ids = others.get();
+      Collection<String> ids = blockingOperations.get();
       if (ids.isEmpty()) {
         return null;
       }

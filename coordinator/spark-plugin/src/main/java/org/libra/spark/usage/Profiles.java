@@ -31,7 +31,7 @@ import org.apache.spark.status.api.v1.StageData;
 import org.apache.spark.status.api.v1.TaskData;
 import org.apache.spark.status.api.v1.TaskMetrics;
 import org.apache.spark.status.api.v1.TaskStatus;
-import org.libra.spark.common.RecentEntries;
+import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.protocol.ProfileReport;
 import org.libra.spark.protocol.ProfileReport.Operator;
 import org.libra.spark.protocol.ProfileReport.Stage;
@@ -59,10 +59,11 @@ public final class Profiles extends SparkListener {
   private static final String ROWS = "number of output rows";
 
   /** The plans of each operation, as ids of Spark's SQL executions. */
-  private static final Map<String, Set<Long>> PLANS = RecentEntries.upTo(MAX_KEPT);
+  private static final Map<String, Set<Long>> PLANS = BoundedMaps.withMaxSize(MAX_KEPT);
 
   /** The ids of the metrics that each stage has changed. */
-  private static final Map<Integer, Supplier<Set<Long>>> METRICS = RecentEntries.upTo(MAX_KEPT);
+  private static final Map<Integer, Supplier<Set<Long>>> METRICS =
+      BoundedMaps.withMaxSize(MAX_KEPT);
 
   private Profiles() {}
 
@@ -192,7 +193,8 @@ public final class Profiles extends SparkListener {
   }
 
   /**
-   * Returns the profile of a stage; null if the stage was skipped, has not begun, or is no longer known to Spark.
+   * Returns the profile of a stage; null if the stage was skipped, has not begun, or is no longer
+   * known to Spark.
    */
   private static Stage stage(int id, AppStatusStore store) {
     StageData stage;

@@ -5,9 +5,7 @@ import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 
-/**
- * The summed resource usage of a set of tasks. This class is not thread-safe.
- */
+/** The summed resource usage of a set of tasks. This class is not thread-safe. */
 public final class Usage {
   long coreMs;
   long readBytes;
@@ -61,8 +59,8 @@ public final class Usage {
   }
 
   /** Returns these totals for the report of a batch. */
-  public BatchMessages.Totals toBatchTotals() {
-    return new BatchMessages.Totals(
+  public BatchMessages.ResourceUsage toBatchTotals() {
+    return new BatchMessages.ResourceUsage(
         coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks);
   }
 }

@@ -60,7 +60,7 @@ class NamesTest {
         missing.remove(part);
       }
     }
-    assertEquals(ABSENT.getOrDefault(SparkVersion.builtFor(), Set.of()), missing);
+    assertEquals(ABSENT.getOrDefault(SparkVersion.buildVersion(), Set.of()), missing);
   }
 
   @Test
@@ -94,7 +94,7 @@ class NamesTest {
 
   @Test
   void sparkHasTheClassesOfThePathSince42() {
-    boolean hasPath = !SparkVersion.builtFor().equals("4.1");
+    boolean hasPath = !SparkVersion.buildVersion().equals("4.1");
     assertEquals(hasPath, exists(SessionPath.ENTRY));
     assertEquals(hasPath, exists(SessionPath.CURRENT_SCHEMA));
   }

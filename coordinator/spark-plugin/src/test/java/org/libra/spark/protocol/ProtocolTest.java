@@ -38,7 +38,7 @@ class ProtocolTest {
           entry("caller", CallerInfo.class),
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),
-          entry("hello", Hello.class),
+          entry("hello", HandshakeResponse.class),
           entry("operations", OperationsReport.class),
           entry("profile", ProfileReport.class),
           entry("session-changes", SessionMessages.Changes.class),
@@ -89,19 +89,19 @@ class ProtocolTest {
         List.of(
             Protocol.STATE_KEY,
             Protocol.OPERATIONS_KEY,
-            Protocol.TASKS_KEY,
+            Protocol.RUNNING_TASKS_KEY,
             Protocol.PROFILE_KEY,
             Protocol.GRANT_REQUESTS_KEY,
             Protocol.GRANT_ANSWER_KEY,
-            Protocol.OBJECT_KEY,
+            Protocol.OBJECT_INFO_KEY,
             Protocol.MISSING_RIGHTS_KEY,
             Protocol.OPEN_SESSION_KEY,
             Protocol.SESSION_CHANGES_KEY);
     List<String> headers =
         List.of(
-            Protocol.CALL_HEADER,
+            Protocol.PLUGIN_CALL_HEADER,
             Protocol.REVISION_HEADER,
-            Protocol.BEHIND_TRAILER,
+            Protocol.OUTDATED_REVISION_TRAILER,
             Protocol.POOL_HEADER,
             Protocol.USER_HEADER,
             Protocol.CALLER_HEADER,
@@ -157,7 +157,7 @@ class ProtocolTest {
         read(
                 "{'command': [], 'conf': {}, 'environment': {}, 'files': []}",
                 BatchMessages.Command.class)
-            .notes());
+            .initialLogLines());
   }
 
   /** Libra stores these values, and a plug-in of another release may read them. */
@@ -167,20 +167,20 @@ class ProtocolTest {
         Map.of(
             "{'text': 'SELECT 1', 'schema': '{}', 'sparkVersion': '4.3.0', 'properties': {'a':"
                 + " 'b'}}",
-            Definitions.View.class,
+            SessionObjectFormats.View.class,
             "{'text': '', 'schema': '', 'sparkVersion': '', 'collation': 'c', 'comment': 'd',"
                 + " 'properties': {}}",
-            Definitions.View.class,
+            SessionObjectFormats.View.class,
             "{'type': 'int', 'default': '1', 'value': 'AQI=', 'name': ['session', 'v']}",
-            Definitions.Variable.class,
+            SessionObjectFormats.Variable.class,
             "{'bytes': 2, 'file': 'file:/a', 'key': 'AQI='}",
-            Definitions.Upload.class,
+            SessionObjectFormats.Upload.class,
             "{'command': 'AQI='}",
-            Definitions.RecordedCall.class,
+            SessionObjectFormats.RecordedCall.class,
             "{'sql': 'a', 'fingerprint': {'class': 'b'}}",
-            Definitions.RecordedCall.class,
+            SessionObjectFormats.RecordedCall.class,
             "{'spark': '4.3.0', 'plan': 'a', 'outline': 'b', 'views': ['v'], 'seeds': [7]}",
-            Definitions.Fingerprint.class);
+            SessionObjectFormats.Fingerprint.class);
     for (Map.Entry<String, Class<?>> value : stored.entrySet()) {
       String text = value.getKey().replace('\'', '"');
       assertEquals(TREES.readTree(text), readAndWrite(text, value.getValue()));

@@ -17,7 +17,7 @@ import org.sparkproject.connect.protobuf.TextFormat;
 class ClientPlansTest {
   private static String rightsOf(Plan plan) {
     String rights =
-        ClientPlans.needs(plan, Caller.NOBODY).stream()
+        ClientPlans.needs(plan, Caller.ANONYMOUS).stream()
             .map(right -> (right.right() + " " + right.object()).strip())
             .collect(Collectors.joining(", "));
     return rights.isEmpty() ? "-" : rights;

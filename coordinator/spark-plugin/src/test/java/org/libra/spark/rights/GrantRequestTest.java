@@ -27,7 +27,7 @@ class GrantRequestTest {
   private static GrantMessages.Request next() {
     Optional<GrantMessages.Request> request = Optional.empty();
     while (request.isEmpty()) {
-      request = GrantRequest.next();
+      request = GrantRequest.pollNext();
     }
     return request.get();
   }
@@ -38,14 +38,14 @@ class GrantRequestTest {
     GrantMessages.Request first = next();
     // The leader that took it has died.
     assertEquals(first, next());
-    GrantRequest.answer(new GrantMessages.Answer(first.id(), "", false, List.of()));
+    GrantRequest.deliverAnswer(new GrantMessages.Answer(first.id(), "", false, List.of()));
     statement.get();
   }
 
   @Test
   void aRefusalFailsTheStatement() throws Exception {
     CompletableFuture<Void> statement = send();
-    GrantRequest.answer(new GrantMessages.Answer(next().id(), "no", false, List.of()));
+    GrantRequest.deliverAnswer(new GrantMessages.Answer(next().id(), "no", false, List.of()));
     assertEquals(
         "no", assertThrows(ExecutionException.class, statement::get).getCause().getMessage());
   }

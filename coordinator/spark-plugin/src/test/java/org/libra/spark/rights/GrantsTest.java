@@ -31,7 +31,7 @@ class GrantsTest {
   private static final Securable ORDERS = table("alice", "spark_catalog", "sales", "orders");
 
   private static Securable table(String owner, String... name) {
-    return Securable.named(Securable.Kind.TABLE, List.of(name), owner);
+    return Securable.catalogObject(Securable.Kind.TABLE, List.of(name), owner);
   }
 
   private static JsonNode json(String text) throws IOException {
@@ -91,7 +91,8 @@ class GrantsTest {
     assertFalse(allow(ann, Right.PATH, Securable.path("s3a://data/in/../secret")));
     assertTrue(allow(bob, Right.CODE, Securable.ALL_CODE));
     assertFalse(
-        allow(ann, Right.CODE, Securable.ALL_CODE) || allow(Caller.NOBODY, Right.SELECT, ORDERS));
+        allow(ann, Right.CODE, Securable.ALL_CODE)
+            || allow(Caller.ANONYMOUS, Right.SELECT, ORDERS));
   }
 
   @Test
@@ -164,7 +165,7 @@ class GrantsTest {
   }
 
   private static List<Right> rights(ExecutePlanRequest.Builder request) {
-    return RightsCheck.needs(request.build(), Caller.NOBODY).stream()
+    return RightsCheck.needs(request.build(), Caller.ANONYMOUS).stream()
         .map(RequiredRight::right)
         .toList();
   }

@@ -116,7 +116,8 @@ class SessionStatesTest {
 
   private JsonNode changes(String session, long since) throws Exception {
     return JSON.readTree(
-        SessionStates.changes(new SessionMessages.ChangesRequest("ann", session, since, null)));
+        SessionStates.changesAsJson(
+            new SessionMessages.ChangesRequest("ann", session, since, null)));
   }
 
   /** Restores the session on the other server. */

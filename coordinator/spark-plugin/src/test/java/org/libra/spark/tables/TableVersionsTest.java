@@ -26,7 +26,7 @@ class TableVersionsTest {
   }
 
   private String version() throws IOException {
-    return TableNotes.version(table, conf);
+    return TableVersionFiles.version(table, conf);
   }
 
   private TableVersions.Change change(Path folder) throws IOException {
@@ -37,7 +37,7 @@ class TableVersionsTest {
 
   @Test
   void eachWriteGivesANewVersion() throws IOException {
-    TableNotes.createIfMissing(table, conf);
+    TableVersionFiles.createIfMissing(table, conf);
     String before = version();
     assertFalse(before.isEmpty());
     assertEquals(before, version());
@@ -56,7 +56,7 @@ class TableVersionsTest {
 
   @Test
   void thereIsNoVersionUntilAllWritesHaveEnded() throws IOException {
-    TableNotes.createIfMissing(table, conf);
+    TableVersionFiles.createIfMissing(table, conf);
     TableVersions.Change one = change(table);
     TableVersions.Change other = change(table);
     one.end();
@@ -67,9 +67,9 @@ class TableVersionsTest {
 
   @Test
   void aKilledWriterCountsAsANewVersionAfterAnHour() throws IOException {
-    TableNotes.createIfMissing(table, conf);
+    TableVersionFiles.createIfMissing(table, conf);
     String before = version();
-    Path note = TableNotes.around(table, conf).get(0).noteChange();
+    Path note = TableVersionFiles.around(table, conf).get(0).noteChange();
     long hoursAgo = System.currentTimeMillis() - TimeUnit.HOURS.toMillis(2);
     assertTrue(version().isEmpty());
     note.getFileSystem(conf).setTimes(note, hoursAgo, -1);

@@ -11,12 +11,12 @@ import org.libra.spark.protocol.OperationsReport;
 class OperationsTest {
   /** A node of Libra, which asks for what has changed since its last call. */
   private static final class Node {
-    private long since = Operations.changedSince(0, Map.of()).next();
+    private long since = Operations.changedSince(0, Map.of()).nextCursor();
 
     /** The operations in the answer, with their running tasks. */
     Map<String, Integer> ask(Map<String, Integer> tasks) {
       OperationsReport answer = Operations.changedSince(since, tasks);
-      since = answer.next();
+      since = answer.nextCursor();
       Map<String, Integer> found = new TreeMap<>();
       answer.operations().forEach((id, operation) -> found.put(id, operation.runningTasks()));
       return found;

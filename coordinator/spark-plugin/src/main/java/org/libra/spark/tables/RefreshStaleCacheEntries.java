@@ -27,9 +27,9 @@ import org.apache.spark.sql.execution.columnar.CachedRDDBuilder;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
 import org.apache.spark.sql.execution.datasources.PartitionDirectory;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
-import org.libra.spark.common.RecentEntries;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
 import scala.Option;
@@ -48,7 +48,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>A table's fingerprint is its {@linkplain TableVersions version}. Without a version, the files
  * are listed. Sources that have no files, such as JDBC, stay cached.
  */
-public final class FreshCachedRows extends Rule<LogicalPlan> {
+public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   /**
    * The fingerprints of the sources of each cache entry. The keys are weak, and are compared by
    * identity.
@@ -57,16 +57,17 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
       new MapMaker().weakKeys().makeMap();
 
   /**
-   * The source fingerprints of each plan that a batch program has cached, taken at its cache() call. The key is the canonicalized plan.
+   * The source fingerprints of each plan that a batch program has cached, taken at its cache()
+   * call. The key is the canonicalized plan.
    */
-  private static final Map<LogicalPlan, List<String>> WHEN_CACHED = RecentEntries.upTo(100);
+  private static final Map<LogicalPlan, List<String>> WHEN_CACHED = BoundedMaps.withMaxSize(100);
 
   /** The lock that a thread holds while it replaces cache entries. */
   private static final Object REBUILD = new Object();
 
   private final SparkSession session;
 
-  public FreshCachedRows(SparkSession session) {
+  public RefreshStaleCacheEntries(SparkSession session) {
     this.session = session;
   }
 
@@ -90,7 +91,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     CacheManager cache = session.sharedState().cacheManager();
     // Take the fingerprints at the cache() call. A batch program may fill the entry later through
     // an already planned DataFrame, which bypasses this rule.
-    if (Driver.requestId().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
+    if (DriverContext.requestId().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
     }
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
@@ -103,7 +104,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
       // smallest plan first.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
       entries.sort(
-          Comparator.comparingInt(entry -> PlanRewrite.nodes(entry.cached().plan()).size()));
+          Comparator.comparingInt(entry -> PlanRewrite.allNodes(entry.cached().plan()).size()));
       entries.forEach(entry -> cacheAgain(entry, cache));
     }
     return plan;
@@ -120,11 +121,12 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the cache entries that match a part of the plan and whose source files have changed. An entry without recorded fingerprints counts as changed.
+   * Returns the cache entries that match a part of the plan and whose source files have changed. An
+   * entry without recorded fingerprints counts as changed.
    */
   private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
     List<LogicalPlan> parts =
-        PlanRewrite.nodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
+        PlanRewrite.allNodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
     List<Entry> outdated = new ArrayList<>();
     for (CachedData cached : PrivateMembers.cachedData(cache)) {
       if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
@@ -146,11 +148,11 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
    */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();
-    for (LogicalPlan node : PlanRewrite.nodes(plan)) {
-      FileIndex list = FreshFileLists.listOf(node);
+    for (LogicalPlan node : PlanRewrite.allNodes(plan)) {
+      FileIndex list = RefreshFileLists.listOf(node);
       if (list != null) {
         TableVersions.Version version = TableVersions.of(node, session);
-        if (version == null && !FreshFileLists.refresh(list, session)) {
+        if (version == null && !RefreshFileLists.refresh(list, session)) {
           return List.of();
         }
         fingerprints.add(version == null ? String.valueOf(hash(list)) : version.name());
@@ -173,9 +175,7 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
     return sum;
   }
 
-  /**
-   * Lists and hashes the files of a Hive table, which has no FileIndex.
-   */
+  /** Lists and hashes the files of a Hive table, which has no FileIndex. */
   private long hash(CatalogTable table) {
     Configuration conf = session.sessionState().newHadoopConf();
     try {
@@ -213,7 +213,8 @@ public final class FreshCachedRows extends Rule<LogicalPlan> {
   }
 
   /**
-   * Hashes a file's path, size, modification time and partition. Callers sum these hashes, so the listing order does not matter.
+   * Hashes a file's path, size, modification time and partition. Callers sum these hashes, so the
+   * listing order does not matter.
    */
   private static long hash(FileStatus file, int partition) {
     String text =

@@ -14,12 +14,15 @@ import org.libra.spark.common.PlanRewrite;
 /**
  * Keeps one user from getting another user's rows out of Spark's cache.
  *
- * <p>Spark looks up cached rows by plan before it evaluates {@code current_user()}, so all users of a cached view would get the first user's rows. This rule replaces {@code current_user()}, {@code current_schema()} and similar functions by literals before that lookup. Views without these functions are still cached only once.
+ * <p>Spark looks up cached rows by plan before it evaluates {@code current_user()}, so all users of
+ * a cached view would get the first user's rows. This rule replaces {@code current_user()}, {@code
+ * current_schema()} and similar functions by literals before that lookup. Views without these
+ * functions are still cached only once.
  */
-public final class UserInPlan extends Rule<LogicalPlan> {
+public final class InlineCurrentUser extends Rule<LogicalPlan> {
   private final SparkSession session;
 
-  public UserInPlan(SparkSession session) {
+  public InlineCurrentUser(SparkSession session) {
     this.session = session;
   }
 

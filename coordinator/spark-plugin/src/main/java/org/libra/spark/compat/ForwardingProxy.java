@@ -11,27 +11,29 @@ import java.util.Set;
  * Creates proxies that forward all calls to another object, except those that a handler answers
  * itself.
  */
-public final class Delegate {
+public final class ForwardingProxy {
   public interface Handler {
     /**
-     * Handles a method call on the proxy. Run {@code original} to forward the call to the wrapped object.
+     * Handles a method call on the proxy. Run {@code original} to forward the call to the wrapped
+     * object.
      */
-    Object handle(Method method, Object[] arguments, Call other) throws Throwable;
+    Object handle(Method method, Object[] arguments, OriginalCall original) throws Throwable;
   }
 
-  public interface Call {
+  public interface OriginalCall {
     Object run() throws Throwable;
   }
 
-  private Delegate() {}
+  private ForwardingProxy() {}
 
   /**
-   * Returns a proxy that implements all public interfaces of {@code target}, and sends each call to the handler.
+   * Returns a proxy that implements all public interfaces of {@code target}, and sends each call to
+   * the handler.
    */
   @SuppressWarnings("unchecked")
-  public static <T> T of(T other, Handler handler) {
+  public static <T> T of(T target, Handler handler) {
     Set<Class<?>> interfaces = new LinkedHashSet<>();
-    for (Class<?> type = other.getClass(); type != null; type = type.getSuperclass()) {
+    for (Class<?> type = target.getClass(); type != null; type = type.getSuperclass()) {
       for (Class<?> candidate : type.getInterfaces()) {
         if (Modifier.isPublic(candidate.getModifiers())) {
           interfaces.add(candidate);
@@ -42,22 +44,20 @@ public final class Delegate {
         Proxy.newProxyInstance(
             // Use the target's class loader: the plug-in's loader may not see the target's
             // interfaces.
-            other.getClass().getClassLoader(),
+            target.getClass().getClassLoader(),
             interfaces.toArray(Class<?>[]::new),
             (proxy, method, arguments) ->
-                handler.handle(method, arguments, () -> call(other, method, arguments)));
+                handler.handle(method, arguments, () -> call(target, method, arguments)));
   }
 
-  /**
-   * Returns whether the object is a JDK dynamic proxy, such as one created by {@link #of}.
-   */
+  /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #of}. */
   public static boolean isProxy(Object object) {
     return Proxy.isProxyClass(object.getClass());
   }
 
-  private static Object call(Object other, Method method, Object[] arguments) throws Throwable {
+  private static Object call(Object target, Method method, Object[] arguments) throws Throwable {
     try {
-      return method.invoke(other, arguments);
+      return method.invoke(target, arguments);
     } catch (InvocationTargetException failed) {
       throw failed.getCause();
     }

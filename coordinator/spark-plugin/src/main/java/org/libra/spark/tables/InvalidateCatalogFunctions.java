@@ -8,15 +8,17 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SessionState;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Evicts catalog functions from the session's function registry, so that the session sees when others replace or drop them.
+ * Evicts catalog functions from the session's function registry, so that the session sees when
+ * others replace or drop them.
  *
- * <p>Functions have no version to compare, so they are evicted before each operation. Spark reloads those that it needs.
+ * <p>Functions have no version to compare, so they are evicted before each operation. Spark reloads
+ * those that it needs.
  */
-public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
+public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
   /**
    * Spark gives SQL functions the source {@code sql_udf}, and functions of a class the source
    * {@code hive}.
@@ -26,20 +28,20 @@ public final class ForgetStoredFunctions extends Rule<LogicalPlan> {
   private final SparkSession session;
   private volatile String lastOperation = "";
 
-  public ForgetStoredFunctions(SparkSession session) {
+  public InvalidateCatalogFunctions(SparkSession session) {
     this.session = session;
   }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    String operation = Driver.requestId();
+    String operation = DriverContext.requestId();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
       // Take the catalog's lock, so that no function is evicted between Spark loading it and
       // looking it up.
       synchronized (state.catalog()) {
         List.of(state.functionRegistry(), state.tableFunctionRegistry())
-            .forEach(ForgetStoredFunctions::forget);
+            .forEach(InvalidateCatalogFunctions::forget);
       }
       lastOperation = operation;
     }

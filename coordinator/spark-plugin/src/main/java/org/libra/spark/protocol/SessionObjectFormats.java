@@ -6,10 +6,12 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The JSON formats of session objects, as stored in {@link SessionMessages.Entry#value}. Coordinators treat them as opaque. Keep them compatible: a session can move to a server with another plug-in release.
+ * The JSON formats of session objects, as stored in {@link SessionMessages.Entry#value}.
+ * Coordinators treat them as opaque. Keep them compatible: a session can move to a server with
+ * another plug-in release.
  */
-public final class Definitions {
-  private Definitions() {}
+public final class SessionObjectFormats {
+  private SessionObjectFormats() {}
 
   /**
    * A temporary view that is defined by SQL.
@@ -28,7 +30,6 @@ public final class Definitions {
    * A session variable.
    *
    * @param type the data type, in Spark's JSON format
-   *
    * @param value the bytes of a one-column UnsafeRow, which preserves the value exactly
    */
   public record Variable(
@@ -48,35 +49,33 @@ public final class Definitions {
    * The request that created a view or a function. Either {@code sql} or {@code command} is set.
    *
    * @param command a serialized Spark Connect command
-   *
-   * @param fingerprint verifies the object after a replay; null if no check is needed, or if an older plug-in recorded the request
+   * @param fingerprint verifies the object after a replay; null if no check is needed, or if an
+   *     older plug-in recorded the request
    */
   public record RecordedCall(
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}
 
   /**
-   * Identifies a view or function, to verify that a replay on another server has created the same one. A function has only {@code className}; a view has all other fields.
+   * Identifies a view or function, to verify that a replay on another server has created the same
+   * one. A function has only {@code className}; a view has all other fields.
    *
    * @param sparkVersion the version of Spark that resolved the view
-   *
    * @param planHash a hash of the resolved plan
-   *
-   * @param columnsAndSourcesHash a hash of the view's columns, and of the tables and views that it reads
-   *
+   * @param columnsAndSourcesHash a hash of the view's columns, and of the tables and views that it
+   *     reads
    * @param tempViewsRead the names of the temporary views that the plan reads
-   *
    * @param randomSeeds the seeds of the plan's random expressions
    */
   public record Fingerprint(
-      @MayBeAbsent String spark,
-      @MayBeAbsent String plan,
-      @MayBeAbsent String outline,
-      @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) List<String> views,
-      @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) List<Long> seeds,
+      @MayBeAbsent @JsonProperty("spark") String sparkVersion,
+      @MayBeAbsent @JsonProperty("plan") String planHash,
+      @MayBeAbsent @JsonProperty("outline") String columnsAndSourcesHash,
+      @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) @JsonProperty("views")
+          List<String> tempViewsRead,
+      @MayBeAbsent @JsonInclude(JsonInclude.Include.NON_EMPTY) @JsonProperty("seeds")
+          List<Long> randomSeeds,
       @JsonProperty("class") @MayBeAbsent String className) {
-    /**
-     * Returns the fingerprint of a function, given the name of its implementing class.
-     */
+    /** Returns the fingerprint of a function, given the name of its implementing class. */
     public static Fingerprint ofFunction(String className) {
       return new Fingerprint(null, null, null, List.of(), List.of(), className);
     }

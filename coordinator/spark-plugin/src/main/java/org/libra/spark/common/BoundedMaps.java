@@ -5,15 +5,14 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * Creates bounded maps that evict their oldest entry. They are on the path of every statement, where Guava's caches are too slow.
+ * Creates bounded maps that evict their oldest entry. They are on the path of every statement,
+ * where Guava's caches are too slow.
  */
-public final class RecentEntries {
-  private RecentEntries() {}
+public final class BoundedMaps {
+  private BoundedMaps() {}
 
-  /**
-   * Returns an empty, thread-safe map with at most {@code maxSize} entries.
-   */
-  public static <K, V> Map<K, V> upTo(int maxSize) {
+  /** Returns an empty, thread-safe map with at most {@code maxSize} entries. */
+  public static <K, V> Map<K, V> withMaxSize(int maxSize) {
     return Collections.synchronizedMap(
         new LinkedHashMap<K, V>() {
           @Override

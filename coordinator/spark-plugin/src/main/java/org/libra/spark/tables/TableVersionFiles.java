@@ -15,11 +15,15 @@ import org.apache.hadoop.fs.Path;
 /**
  * Stores a table's version as empty marker files, which all Spark servers can see.
  *
- * <p>The markers are in {@code _libra/TABLE}, next to the table's folder, and their names form the version. Each write replaces them. So one small listing tells a server whether its cached file list is still valid.
+ * <p>The markers are in {@code _libra/TABLE}, next to the table's folder, and their names form the
+ * version. Each write replaces them. So one small listing tells a server whether its cached file
+ * list is still valid.
  *
- * <p>Only {@link LockedCommand} creates the folder. A table without it has no version, and its file list is not cached. Marker names start with {@code _}, so that Spark's globs ignore them; older plug-ins omit that underscore.
+ * <p>Only {@link LockedCommand} creates the folder. A table without it has no version, and its file
+ * list is not cached. Marker names start with {@code _}, so that Spark's globs ignore them; older
+ * plug-ins omit that underscore.
  */
-final class TableNotes {
+final class TableVersionFiles {
   private static final String ALL = "_libra";
   private static final String VERSION = "version-";
 
@@ -30,25 +34,27 @@ final class TableNotes {
   private static final String CHANGING = "changing-";
 
   /**
-   * The age after which a "changing" marker counts as left behind by a killed writer, and no longer prevents caching.
+   * The age after which a "changing" marker counts as left behind by a killed writer, and no longer
+   * prevents caching.
    */
   private static final long ABANDONED_AFTER_MS = TimeUnit.HOURS.toMillis(1);
 
   private final FileSystem fs;
   private final Path folder;
 
-  private TableNotes(Path table, Configuration conf) throws IOException {
+  private TableVersionFiles(Path table, Configuration conf) throws IOException {
     fs = table.getFileSystem(conf);
     folder = new Path(new Path(table.getParent(), ALL), table.getName());
   }
 
   /**
-   * Returns the version markers of this folder and of its ancestors, where they exist. Ancestors matter because the folder may be a partition of a table.
+   * Returns the version markers of this folder and of its ancestors, where they exist. Ancestors
+   * matter because the folder may be a partition of a table.
    */
-  static List<TableNotes> around(Path folder, Configuration conf) throws IOException {
-    List<TableNotes> all = new ArrayList<>();
+  static List<TableVersionFiles> around(Path folder, Configuration conf) throws IOException {
+    List<TableVersionFiles> all = new ArrayList<>();
     for (Path path = folder; path.getParent() != null; path = path.getParent()) {
-      TableNotes notes = new TableNotes(path, conf);
+      TableVersionFiles notes = new TableVersionFiles(path, conf);
       if (notes.fs.exists(notes.folder)) {
         all.add(notes);
       }
@@ -65,7 +71,7 @@ final class TableNotes {
       return "";
     }
     SortedSet<String> names = new TreeSet<>();
-    for (FileStatus file : new TableNotes(table, conf).files()) {
+    for (FileStatus file : new TableVersionFiles(table, conf).files()) {
       if (isChanging(file)) {
         return "";
       }
@@ -75,20 +81,18 @@ final class TableNotes {
   }
 
   static void createIfMissing(Path table, Configuration conf) throws IOException {
-    TableNotes notes = new TableNotes(table, conf);
+    TableVersionFiles notes = new TableVersionFiles(table, conf);
     if (notes.files().length == 0) {
       notes.create(VERSION);
     }
   }
 
-  /**
-   * Deletes the version markers of a dropped table.
-   */
+  /** Deletes the version markers of a dropped table. */
   static void remove(Path table, Configuration conf) throws IOException {
     if (table.getParent() == null) {
       return;
     }
-    TableNotes notes = new TableNotes(table, conf);
+    TableVersionFiles notes = new TableVersionFiles(table, conf);
     if (notes.fs.exists(notes.folder)) {
       notes.deleteVersions(notes.files());
       Folders.removeIfEmpty(notes.fs, notes.folder);

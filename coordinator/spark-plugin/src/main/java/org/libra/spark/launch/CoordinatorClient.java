@@ -37,9 +37,9 @@ import org.slf4j.LoggerFactory;
 /**
  * The HTTP client with which a driver talks to Libra's coordinators. Any coordinator can answer.
  */
-public final class Coordinators {
+public final class CoordinatorClient {
   /** The environment variable with the secret that proves that Libra has launched this driver. */
-  public static final String SECRET = "SPARK_LIBRA_SECRET";
+  public static final String SECRET_ENV_VAR = "SPARK_LIBRA_SECRET";
 
   /**
    * The environment variable with the CA certificates that the driver trusts, in PEM form. If it is
@@ -47,13 +47,11 @@ public final class Coordinators {
    */
   static final String CERTIFICATES = "SPARK_LIBRA_CA";
 
-  private static final Logger LOG = LoggerFactory.getLogger(Coordinators.class);
+  private static final Logger LOG = LoggerFactory.getLogger(CoordinatorClient.class);
   private static final String SECRET_HEADER = "Libra-Secret";
   private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
 
-  /**
-   * The request timeout. It is longer than a coordinator's long poll.
-   */
+  /** The request timeout. It is longer than a coordinator's long poll. */
   private static final Duration ANSWER_WITHIN = Duration.ofSeconds(10);
 
   /** How often the progress of a download is checked. */
@@ -72,7 +70,7 @@ public final class Coordinators {
    * @param addresses the REST URLs of the coordinators
    * @param secret is sent with each request, unless it is empty
    */
-  public Coordinators(List<String> addresses, String secret)
+  public CoordinatorClient(List<String> addresses, String secret)
       throws GeneralSecurityException, IOException {
     this.addresses = addresses;
     this.secret = secret;
@@ -202,7 +200,8 @@ public final class Coordinators {
   }
 
   /**
-   * Replaces the coordinator addresses by those from an answer, because cluster membership changes. The coordinator that has answered always stays in the list.
+   * Replaces the coordinator addresses by those from an answer, because cluster membership changes.
+   * The coordinator that has answered always stays in the list.
    */
   private void follow(String answered, List<String> known) {
     List<String> next = new ArrayList<>(known);

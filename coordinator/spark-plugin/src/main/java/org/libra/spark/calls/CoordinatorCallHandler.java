@@ -9,7 +9,7 @@ import org.apache.spark.connect.proto.KeyValue;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.Hello;
+import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.SessionMessages;
@@ -31,16 +31,16 @@ import org.sparkproject.connect.grpc.Status;
  * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link #HEADER}.
  * Coordinators remove that header from the requests of clients. {@link Protocol} lists the calls.
  */
-public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
+public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   public static final Metadata.Key<String> HEADER =
-      Metadata.Key.of(Protocol.CALL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final Logger LOG = LoggerFactory.getLogger(CallsFromLibra.class);
+      Metadata.Key.of(Protocol.PLUGIN_CALL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+  private static final Logger LOG = LoggerFactory.getLogger(CoordinatorCallHandler.class);
 
   private final ServerCall<Q, A> call;
   private final String version;
   private Q request;
 
-  private CallsFromLibra(ServerCall<Q, A> call, String version) {
+  private CoordinatorCallHandler(ServerCall<Q, A> call, String version) {
     this.call = call;
     this.version = version;
   }
@@ -51,7 +51,7 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
    */
   public static <Q, A> ServerCall.Listener<Q> answer(ServerCall<Q, A> call, String version) {
     call.request(1);
-    return new CallsFromLibra<>(call, version);
+    return new CoordinatorCallHandler<>(call, version);
   }
 
   @Override
@@ -68,14 +68,16 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       if (operation.hasGetOption() && operation.getGetOption().getKeysCount() == 0) {
         // Answer the handshake whatever the coordinator's protocol version, so that the coordinator
         // can report a mismatch.
-        Hello hello = new Hello(Protocol.VERSION, SparkVersion.running(), Protocol.FEATURES);
+        HandshakeResponse hello =
+            new HandshakeResponse(
+                Protocol.VERSION, SparkVersion.runtimeVersion(), Protocol.FEATURES);
         response.addPairs(pair("", Json.write(hello)));
       } else if (!version.equals(String.valueOf(Protocol.VERSION))) {
         String reason =
             "Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s."
                 .formatted(Protocol.VERSION, version);
         call.close(
-            Status.FAILED_PRECONDITION.withDescription(Protocol.MISMATCH_PREFIX + reason),
+            Status.FAILED_PRECONDITION.withDescription(Protocol.VERSION_MISMATCH_PREFIX + reason),
             new Metadata());
         return;
       }
@@ -108,14 +110,14 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OPERATIONS_KEY -> Json.write(Operations.changedSince(0, context()));
       case Protocol.OPERATIONS_KEY + "/" ->
           Json.write(Operations.changedSince(Long.parseLong(argument), context()));
-      case Protocol.TASKS_KEY -> Json.write(Operations.runningTasks(context()));
+      case Protocol.RUNNING_TASKS_KEY -> Json.write(Operations.runningTasks(context()));
       case Protocol.PROFILE_KEY -> Json.write(Profiles.of(argument, context()));
-      case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.next().map(Json::write).orElse("");
-      case Protocol.OBJECT_KEY ->
+      case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.pollNext().map(Json::write).orElse("");
+      case Protocol.OBJECT_INFO_KEY ->
           Json.write(CatalogObject.describe(Json.read(argument, GrantMessages.Grant.class)));
       case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY ->
-          SessionStates.changes(Json.read(argument, SessionMessages.ChangesRequest.class));
+          SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));
       default -> throw new IllegalArgumentException("unknown key: " + key);
     };
   }
@@ -126,7 +128,7 @@ public final class CallsFromLibra<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OPEN_SESSION_KEY ->
           SessionStates.open(Json.read(value, SessionMessages.Open.class));
       case Protocol.GRANT_ANSWER_KEY -> {
-        GrantRequest.answer(Json.read(value, GrantMessages.Answer.class));
+        GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));
         yield "null";
       }
       default -> throw new IllegalArgumentException("unknown key: " + key);

@@ -9,9 +9,10 @@ import scala.Option;
  * Reads the state of this server's SparkContext: whether it has stopped, and which operation the
  * current thread works for.
  */
-public final class Driver {
+public final class DriverContext {
   /**
-   * The local property with Spark's job group. The plug-in sets it to the id of the Spark Connect operation. Child threads inherit it.
+   * The local property with Spark's job group. The plug-in sets it to the id of the Spark Connect
+   * operation. Child threads inherit it.
    */
   public static final String JOB_GROUP_PROPERTY = "spark.jobGroup.id";
 
@@ -34,10 +35,11 @@ public final class Driver {
 
   private static volatile SparkContext last;
 
-  private Driver() {}
+  private DriverContext() {}
 
   /**
-   * Returns whether the SparkContext has stopped. The server can keep accepting calls after that, for example after an OutOfMemoryError, but each statement fails with an unhelpful error.
+   * Returns whether the SparkContext has stopped. The server can keep accepting calls after that,
+   * for example after an OutOfMemoryError, but each statement fails with an unhelpful error.
    */
   public static boolean hasStopped() {
     if (last == null || last.isStopped()) {
@@ -47,16 +49,15 @@ public final class Driver {
     return last != null && last.isStopped();
   }
 
-  /**
-   * Returns the id of this thread's Spark Connect operation, or "" if there is none.
-   */
+  /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */
   public static String operationId() {
     String group = localProperty(JOB_GROUP_PROPERTY);
     return group == null ? "" : group;
   }
 
   /**
-   * Returns the operation id, or "" in streaming queries and batches, where many statements share one id.
+   * Returns the operation id, or "" in streaming queries and batches, where many statements share
+   * one id.
    */
   public static String requestId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null

@@ -15,7 +15,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
-import org.libra.spark.common.Driver;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.TableVersions.Version;
@@ -24,11 +24,14 @@ import scala.Option;
 /**
  * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
  *
- * <p>Spark lists a table's files once, and keeps that FileIndex in the plan. Sessions and temporary views would therefore miss the writes of others. This rule records new lists after analysis, and refreshes stale ones before execution.
+ * <p>Spark lists a table's files once, and keeps that FileIndex in the plan. Sessions and temporary
+ * views would therefore miss the writes of others. This rule records new lists after analysis, and
+ * refreshes stale ones before execution.
  *
- * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is no version, as for files read by path, the list is valid only for the request that made it.
+ * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
+ * no version, as for files read by path, the list is valid only for the request that made it.
  */
-public final class FreshFileLists extends Rule<LogicalPlan> {
+public final class RefreshFileLists extends Rule<LogicalPlan> {
   /**
    * The table version or the request for which each file list was made. The keys are weak, and are
    * compared by identity.
@@ -36,26 +39,27 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
-   * The table's version when each file list was first made. A refresh updates the files but not the plan's columns, so this version tells whether the columns are current.
+   * The table's version when each file list was first made. A refresh updates the files but not the
+   * plan's columns, so this version tells whether the columns are current.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
   private final SparkSession session;
   private final boolean afterAnalysis;
 
-  private FreshFileLists(SparkSession session, boolean afterAnalysis) {
+  private RefreshFileLists(SparkSession session, boolean afterAnalysis) {
     this.session = session;
     this.afterAnalysis = afterAnalysis;
   }
 
   /** Returns the rule that records new file lists. */
-  public static FreshFileLists afterAnalysis(SparkSession session) {
-    return new FreshFileLists(session, true);
+  public static RefreshFileLists afterAnalysis(SparkSession session) {
+    return new RefreshFileLists(session, true);
   }
 
   /** Returns the rule that refreshes old file lists. */
-  public static FreshFileLists beforeExecution(SparkSession session) {
-    return new FreshFileLists(session, false);
+  public static RefreshFileLists beforeExecution(SparkSession session) {
+    return new RefreshFileLists(session, false);
   }
 
   /** Returns the list of files that a node of a plan reads; null if it has none. */
@@ -71,7 +75,8 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns true if the table's version is unchanged since this plan was resolved, so its columns are current. False if unknown.
+   * Returns true if the table's version is unchanged since this plan was resolved, so its columns
+   * are current. False if unknown.
    */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
     Version version = TableVersions.of(table, session);
@@ -92,7 +97,7 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     Version version = TableVersions.of(node, session);
     // Tag the list with the version only if that version predates this operation. Otherwise a write
     // may have ended during the listing, and the list may lack its files.
-    if (version != null && version.isOlderThan(Driver.operationStart())) {
+    if (version != null && version.isOlderThan(DriverContext.operationStart())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
     } else {
@@ -111,7 +116,8 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
     if (folder != null && isRefreshTable()) {
       // Spark would refresh only this session. A new version makes all sessions on all servers list
       // the files again.
-      TableVersions.change(Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
+      TableVersions.runAndBumpVersions(
+          Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
     }
     Version version = TableVersions.of(node, session);
     String wanted = version == null ? request() : version.name();
@@ -132,15 +138,17 @@ public final class FreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the cache key for file lists without a table version: the request id and a write counter, so that a script sees its own writes. Empty if there is no request id.
+   * Returns the cache key for file lists without a table version: the request id and a write
+   * counter, so that a script sees its own writes. Empty if there is no request id.
    */
   private static String request() {
-    String id = Driver.requestId();
+    String id = DriverContext.requestId();
     return id.isEmpty() ? "" : id + " " + TableVersions.changes();
   }
 
   /**
-   * Refreshes a file list. If its folder is gone, keeps the old list and returns false, so that a read fails as in plain Spark instead of returning no rows.
+   * Refreshes a file list. If its folder is gone, keeps the old list and returns false, so that a
+   * read fails as in plain Spark instead of returning no rows.
    */
   static boolean refresh(FileIndex list, SparkSession session) {
     if (list instanceof InMemoryFileIndex

@@ -18,12 +18,13 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Invalidates stale entries in the session's table relation cache.
  *
- * <p>Spark caches the columns and files of each table that a session has read. Before analysis, this rule evicts each table of the statement that may have changed since.
+ * <p>Spark caches the columns and files of each table that a session has read. Before analysis,
+ * this rule evicts each table of the statement that may have changed since.
  */
-public final class ForgetOldTables extends Rule<LogicalPlan> {
+public final class InvalidateStaleTables extends Rule<LogicalPlan> {
   private final SparkSession session;
 
-  public ForgetOldTables(SparkSession session) {
+  public InvalidateStaleTables(SparkSession session) {
     this.session = session;
   }
 
@@ -59,7 +60,7 @@ public final class ForgetOldTables extends Rule<LogicalPlan> {
         new QualifiedTableName(table.catalog().get(), table.database().get(), table.table());
     LogicalPlan known = catalog.getCachedTable(key);
     if (known instanceof LogicalRelation
-        && !FreshFileLists.isCurrent((LogicalRelation) known, session)) {
+        && !RefreshFileLists.isCurrent((LogicalRelation) known, session)) {
       catalog.invalidateCachedTable(key);
     }
   }

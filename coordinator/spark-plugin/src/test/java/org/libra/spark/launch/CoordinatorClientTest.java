@@ -54,8 +54,8 @@ final class CoordinatorsTest {
   @Test
   void aCoordinatorThatVanishesDoesNotHoldUpADownload() throws Exception {
     Path file = folder.resolve("file");
-    Coordinators coordinators =
-        new Coordinators(List.of(coordinator("hel"), coordinator("hello")), "");
+    CoordinatorClient coordinators =
+        new CoordinatorClient(List.of(coordinator("hel"), coordinator("hello")), "");
     coordinators.download("/file", file, Duration.ofSeconds(3), () -> false);
     assertEquals("hello", Files.readString(file));
   }
@@ -63,7 +63,7 @@ final class CoordinatorsTest {
   @Test
   void aDownloadEndsWhenNobodyNeedsIt() throws Exception {
     Path file = folder.resolve("file");
-    Coordinators coordinators = new Coordinators(List.of(coordinator("hel")), "");
+    CoordinatorClient coordinators = new CoordinatorClient(List.of(coordinator("hel")), "");
     long until = Clock.now() + 500;
     IOException error =
         assertThrows(

@@ -19,7 +19,7 @@ import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.command.ShowTablesCommand;
 import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.compat.Delegate;
+import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -27,12 +27,12 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Filters lists of tables and views, so that users see only those that they may read or change. */
-public final class VisibleTables extends Rule<LogicalPlan> {
+public final class TableListFilter extends Rule<LogicalPlan> {
   private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
 
   private final SparkSession session;
 
-  public VisibleTables(SparkSession session) {
+  public TableListFilter(SparkSession session) {
     this.session = session;
   }
 
@@ -61,11 +61,11 @@ public final class VisibleTables extends Rule<LogicalPlan> {
   /** Returns the same schema in a proxy catalog, which lists only the visible tables. */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();
-    if (!(catalog instanceof TableCatalog) || Delegate.isProxy(catalog)) {
+    if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
       return schema;
     }
     CatalogPlugin visible =
-        Delegate.of(
+        ForwardingProxy.of(
             catalog,
             (method, arguments, other) -> {
               Object answer = other.run();
@@ -79,7 +79,8 @@ public final class VisibleTables extends Rule<LogicalPlan> {
   }
 
   /**
-   * Runs SHOW TABLES or SHOW VIEWS now, and removes the rows that the caller may not see. These commands use the session catalog, which cannot be proxied.
+   * Runs SHOW TABLES or SHOW VIEWS now, and removes the rows that the caller may not see. These
+   * commands use the session catalog, which cannot be proxied.
    */
   private LogicalPlan filtered(RunnableCommand command) {
     List<Row> visible = new ArrayList<>();
