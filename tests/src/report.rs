@@ -57,9 +57,14 @@ impl Report {
         }
     }
 
+    /// The count of this name so far.
+    pub(crate) fn count(&self, name: &str) -> usize {
+        self.counts.get(name).copied().unwrap_or_default()
+    }
+
     /// The run is inconclusive if the count of this name is below `least`.
     pub(crate) fn require(&mut self, name: &str, least: usize) {
-        let count = self.counts.get(name).copied().unwrap_or_default();
+        let count = self.count(name);
         if count < least {
             self.inconclusive(format!("{name}: {count}, but at least {least} are needed"));
         }

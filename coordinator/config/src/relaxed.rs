@@ -1,7 +1,13 @@
 //! Finds the key for a path in a file or in `--set`, and for an environment variable. Spellings may differ, as in
 //! Spring's relaxed binding.
 
+use std::sync::LazyLock;
+
 use super::keys::{Bind, KEYS, Key, SPARK_CONFIG};
+
+/// Each key with its normalized path. A start looks up every key, so the paths are normalized only once.
+static NORMALIZED_KEYS: LazyLock<Vec<(String, &Key)>> =
+    LazyLock::new(|| KEYS.iter().map(|key| (normalized(key.path), key)).collect());
 
 /// What a path refers to.
 pub(super) enum Target {
@@ -22,14 +28,11 @@ pub(super) fn target(path: &str) -> Target {
     if let Some(spark_key) = below(path, 2).filter(|_| normalized.starts_with("spark.config.")) {
         return spark_target(spark_key);
     }
-    if let Some(key) = KEYS
-        .iter()
-        .find(|key| self::normalized(key.path) == normalized)
-    {
+    if let Some((_, key)) = NORMALIZED_KEYS.iter().find(|(it, _)| *it == normalized) {
         return Target::Key(key);
     }
-    for key in KEYS.iter() {
-        let prefix = self::normalized(key.path) + ".";
+    for (key_path, key) in NORMALIZED_KEYS.iter() {
+        let prefix = format!("{key_path}.");
         if normalized.starts_with(&prefix) {
             let depth = key.path.split('.').count();
             return match (key.bind, below(path, depth)) {

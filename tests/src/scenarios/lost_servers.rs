@@ -14,7 +14,7 @@ use futures::future::{try_join, try_join_all};
 use super::steps::{self, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Api, Cluster, State, Statement, Submit};
+use crate::harness::{Api, Cluster, State, Statement, Submit, until};
 use crate::report::Report;
 use crate::stub::engine::Settings;
 use crate::stub::server::StubSpark;
@@ -27,6 +27,9 @@ const MAX_DOWN_MS: u64 = 4_000;
 /// The coordinator with this id crashes with every hundredth kill. No user is connected to it.
 const CRASHING: u64 = 3;
 const KILLS_PER_CRASH: usize = 100;
+/// After so many kills, the next one waits until a user has read their state. On a busy machine none would get that far.
+const KILLS_PER_READ: usize = 5;
+const READS: &str = "reads of settings and views";
 
 /// Kills stub servers of Spark while users change their sessions and write: 1,000 kills (short: 25).
 #[derive(Debug, clap::Args)]
@@ -96,9 +99,7 @@ impl User<'_, '_> {
                 );
                 read = self.run(query).await?;
             }
-            self.report
-                .borrow_mut()
-                .add("reads of settings and views", 1);
+            self.report.borrow_mut().add(READS, 1);
             let rows = serde_json::to_value(&read.result)?["rows"].clone();
             let value = rows[0]
                 .as_array()
@@ -164,6 +165,11 @@ impl Scenario for LostServers {
                 if kill % KILLS_PER_CRASH == 0 {
                     cluster.crash(CRASHING)?;
                 }
+                let reads = || report.borrow().count(READS);
+                let before = reads();
+                if kill % KILLS_PER_READ == 0 {
+                    until("a read", TIME_LIMIT, || async { Ok(reads() > before) }).await?;
+                }
             }
             has_ended.store(true, Ordering::Relaxed);
             Ok::<_, anyhow::Error>(())
@@ -180,9 +186,6 @@ impl Scenario for LostServers {
                 report.check_once(&write, runs.sum::<usize>() as u64, succeeded);
             }
         }
-        report
-            .borrow_mut()
-            .require("reads of settings and views", self.users);
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A test starts its nodes here, then [`browse`] runs a Python function with a page.
 //!
-//! Needs what `tests/run browser` provides: `LIBRA_TEST_BROWSER` (an environment with Playwright),
+//! Needs what `tests/run slow browser` provides: `LIBRA_TEST_BROWSER` (an environment with Playwright),
 //! `LIBRA_TEST_CHROMIUM`, a real Spark and the built binaries.
 
 mod console;
@@ -28,7 +28,7 @@ async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/browser");
     let environment = std::env::var_os("LIBRA_TEST_BROWSER");
     let environment =
-        environment.context("LIBRA_TEST_BROWSER is not set: run `tests/run browser`")?;
+        environment.context("LIBRA_TEST_BROWSER is not set: run `tests/run slow browser`")?;
     let script = Command::new(Path::new(&environment).join("bin/python"))
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .arg(folder.join("run.py"))
