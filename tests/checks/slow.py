@@ -59,8 +59,11 @@ def base():
 
 
 def own_files(test):
-    """The Rust files that define a test of this name."""
-    return git("grep", "--untracked", "-lF", f"fn {test.name.rpartition('::')[2]}(", "--", "*.rs")
+    """Patterns for the Rust files that define the tests of this name."""
+    module, _, function = test.name.rpartition("::")
+    if function == "*":
+        return [f"tests/tests/*/{module.replace('::', '/')}[./]*"]
+    return git("grep", "--untracked", "-lF", f"fn {function}(", "--", "*.rs")
 
 
 def why_due(test, commits, changed=(), is_new=False):

@@ -1,11 +1,12 @@
 //! Runs the conformance suite against real Spark. This proves that the stub behaves like Spark.
 
-use libra_tests::harness::{SharedSpark, SparkServer};
+use libra_tests::harness::SparkServer;
 use libra_tests::stub::conformance::{Needs, SHORT_CONFS, Target, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_spark_behaves_as_the_stub_does() {
-    let target = Target::shared(SharedSpark::find().unwrap());
+    // Not the shared server: the stub imitates a Spark without Libra's plug-in.
+    let target = Target::own(SparkServer::builder().cores(16).start().await.unwrap());
     run(&target, &[Needs::Nothing]).await.unwrap();
 }
 

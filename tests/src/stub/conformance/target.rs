@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::sync::Mutex;
 
-use crate::harness::{Marker, SharedSpark, SparkRest, SparkServer, until};
+use crate::harness::{Marker, SparkServer, until};
 use crate::stub::engine::Settings;
 use crate::stub::server::StubSpark;
 
@@ -48,7 +48,6 @@ pub fn short_settings() -> Settings {
 #[derive(Debug)]
 enum Server {
     Stub(StubSpark),
-    Shared(SparkRest),
     Own(Box<Mutex<SparkServer>>),
 }
 
@@ -66,15 +65,6 @@ impl Target {
         Self {
             endpoint: stub.endpoint(),
             server: Server::Stub(stub),
-        }
-    }
-
-    /// Tests a real Spark that other tests use too.
-    #[must_use]
-    pub fn shared(spark: SharedSpark) -> Self {
-        Self {
-            endpoint: spark.endpoint.replacen("sc://", "http://", 1),
-            server: Server::Shared(spark.rest),
         }
     }
 
@@ -104,7 +94,6 @@ impl Target {
             Server::Stub(stub) => {
                 Ok(stub.ledger(|ledger| ledger.count_containing(&marker.to_string())))
             }
-            Server::Shared(rest) => rest.executions(marker).await,
             Server::Own(server) => server.lock().await.rest()?.executions(marker).await,
         }
     }
@@ -138,7 +127,6 @@ impl Target {
                 server.kill()?;
                 server.restart().await?;
             }
-            Server::Shared(_) => anyhow::bail!("a shared Spark is not restarted"),
         }
         until("the server to be back", BACK_WITHIN, || async {
             let Ok(probe) = self.probe().await else {
