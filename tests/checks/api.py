@@ -2,7 +2,7 @@
 
 Starts stub-spark and a coordinator in ISOLATED mode, both from BIN_DIR. Schemathesis sends valid and invalid requests,
 alone and in sequences. tests/checks/schemathesis.toml defines failures. An error in the coordinator's log is a failure
-too. Both servers end with this script, even if it is killed: the stub ends when its standard input closes, and a guard
+too. Both servers end with this script, even if it is killed: the stub ends when its standard input closes, and a watchdog
 process ends the coordinator in the same way.
 """
 
@@ -24,7 +24,7 @@ TOKEN = "a-token-for-this-check-only"
 # Duration of the test in seconds. Examples and boundary values come first, random values follow.
 TRY_FOR = 50
 CUT_AFTER = 120
-GUARD = "trap '' INT TERM HUP; cat >/dev/null; kill -9 \"$1\" 2>/dev/null"
+WATCHDOG = "trap '' INT TERM HUP; cat >/dev/null; kill -9 \"$1\" 2>/dev/null"
 
 
 def start_stub(binaries):
@@ -52,12 +52,12 @@ def start_libra(binaries, spark, folder):
     env["LIBRA_BOOTSTRAP_TOKEN"] = TOKEN
     with log.open("w") as out:
         libra = subprocess.Popen(command, cwd=folder, env=env, stdout=out, stderr=out)
-    guard = subprocess.Popen(
-        ["bash", "-c", GUARD, "guard", str(libra.pid)],
+    watchdog = subprocess.Popen(
+        ["bash", "-c", WATCHDOG, "watchdog", str(libra.pid)],
         stdin=subprocess.PIPE,
         start_new_session=True,
     )
-    return libra, guard, log
+    return libra, watchdog, log
 
 
 def accepts_token(url):
@@ -111,7 +111,7 @@ def main(binaries, schemathesis):
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         stub, spark = start_stub(binaries)
-        libra, guard, log = start_libra(binaries, spark, folder)
+        libra, watchdog, log = start_libra(binaries, spark, folder)
         try:
             failed = try_out(schemathesis, address(libra, log), folder)
             alive = libra.poll() is None
@@ -121,9 +121,9 @@ def main(binaries, schemathesis):
         finally:
             libra.kill()
             libra.wait()
-            guard.stdin.close()
+            watchdog.stdin.close()
             stub.stdin.close()
-            guard.wait()
+            watchdog.wait()
             stub.wait(timeout=30)
     for line in errors[:20]:
         print(line)

@@ -67,7 +67,7 @@ class Build:
         # An older build ignores variables of ports that it does not have.
         ports = {f"LIBRA_NODE_{name}": f"127.0.0.1:{free_port()}" for name in ("GRPC", "CONNECT", "FLIGHT", "LIVY")}
         ports |= {"LIBRA_NODE_HTTP": f"127.0.0.1:{port}", "LIBRA_SPARK_REMOTE": f"sc://127.0.0.1:{spark_port}"}
-        self.guard = self.start("libra", [checkout / "target/release/libra", "serve"], processes, ports)
+        self.watchdog = self.start("libra", [checkout / "target/release/libra", "serve"], processes, ports)
         self.connection = http.client.HTTPConnection("127.0.0.1", port)
 
     def start(self, name, command, processes, variables=None):
@@ -100,8 +100,8 @@ class Build:
 
     def processor_ms(self):
         """Processor time so far: of the coordinator, and of Spark's own threads."""
-        guard, spark = Path(f"/proc/{self.guard.pid}"), Path(f"/proc/{self.spark.pid}")
-        children = "".join(file.read_text() for file in guard.glob("task/*/children")).split()
+        watchdog, spark = Path(f"/proc/{self.watchdog.pid}"), Path(f"/proc/{self.spark.pid}")
+        children = "".join(file.read_text() for file in watchdog.glob("task/*/children")).split()
         of_jvm = 0
         for thread in spark.glob("task/*"):
             # Threads of statements end all the time.

@@ -9,9 +9,9 @@ use crate::dice::Dice;
 /// One action on the cluster. Numbers of type `u64` without a comment are node ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Action {
-    /// `kill -9` of guard and coordinator.
+    /// `kill -9` of watchdog and coordinator.
     Kill(Vec<u64>),
-    /// `kill -9` of the coordinator only. Its guard reports the crash and restarts it.
+    /// `kill -9` of the coordinator only. Its watchdog reports the crash and restarts it.
     Crash(u64),
     /// Sends forged crash reports about all other nodes to each node, this many times.
     ForgeReports(usize),

@@ -8,16 +8,16 @@ use clap::ValueEnum;
 /// A fault to inject into a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
-    /// `kill -9` of a follower that owns sessions, with its guard.
+    /// `kill -9` of a follower that owns sessions, with its watchdog.
     OwnerKill,
-    /// `kill -9` of the leader, with its guard.
+    /// `kill -9` of the leader, with its watchdog.
     LeaderKill,
-    /// `kill -9` of the coordinator only, on a follower that owns sessions. Its guard reports the
+    /// `kill -9` of the coordinator only, on a follower that owns sessions. Its watchdog reports the
     /// crash.
     OwnerCrash,
-    /// `kill -9` of the leader's coordinator only. Its guard reports the crash.
+    /// `kill -9` of the leader's coordinator only. Its watchdog reports the crash.
     LeaderCrash,
-    /// Forged crash reports to all nodes, from a sender that does not know the guards' secrets.
+    /// Forged crash reports to all nodes, from a sender that does not know the watchdogs' secrets.
     ForgedReports,
     /// `kill -9` of a follower. Measures the sessions of the other nodes.
     FollowerKill,

@@ -104,7 +104,7 @@ impl LibraBuilder {
         self
     }
 
-    /// Runs the coordinator under a guard, as `libra serve` does by default. The guard reports
+    /// Runs the coordinator under a watchdog, as `libra serve` does by default. The watchdog reports
     /// crashes and restarts the coordinator.
     #[must_use]
     pub fn guarded(mut self, guarded: bool) -> Self {
@@ -274,7 +274,7 @@ impl Libra {
         Ok(status)
     }
 
-    /// Kills coordinator and guard with SIGKILL, and waits until both have ended.
+    /// Kills coordinator and watchdog with SIGKILL, and waits until both have ended.
     ///
     /// # Errors
     /// If it is not running.
@@ -289,7 +289,7 @@ impl Libra {
         Ok(())
     }
 
-    /// Sends SIGKILL to coordinator and guard, without waiting for their end.
+    /// Sends SIGKILL to coordinator and watchdog, without waiting for their end.
     ///
     /// # Errors
     /// If it is not running.
@@ -309,7 +309,7 @@ impl Libra {
         process.ended(STOPPED_WITHIN).await
     }
 
-    /// Sends the coordinator a signal, not its guard.
+    /// Sends the coordinator a signal, not its watchdog.
     ///
     /// # Errors
     /// If it is not running.
@@ -318,7 +318,7 @@ impl Libra {
         kill_process(pid, signal).with_context(|| format!("{signal:?} to {}", self.name()))
     }
 
-    /// Sends its guard a signal, not the coordinator.
+    /// Sends its watchdog a signal, not the coordinator.
     ///
     /// # Errors
     /// If it is not running.
@@ -327,7 +327,7 @@ impl Libra {
         process.signal(signal)
     }
 
-    /// Kills only the guard, as `kill -9` of `libra serve` does, without waiting. The node can be
+    /// Kills only the watchdog, as `kill -9` of `libra serve` does, without waiting. The node can be
     /// started again at once. Dropping the returned value kills the old coordinator if it is still
     /// running.
     ///
@@ -339,17 +339,17 @@ impl Libra {
         Ok(process)
     }
 
-    /// Process id of the coordinator itself, not of its guard.
+    /// Process id of the coordinator itself, not of its watchdog.
     ///
     /// # Errors
     /// If it is not running.
     pub fn coordinator(&self) -> Result<u32> {
         let pid = self.pid().context("libra does not run")?;
-        // Older builds have no guard.
+        // Older builds have no watchdog.
         Ok(coordinator_of(pid).unwrap_or(pid))
     }
 
-    /// Id of the started process (the guard, if there is one). `None` if it is not running.
+    /// Id of the started process (the watchdog, if there is one). `None` if it is not running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(GroupProcess::pid)
@@ -482,9 +482,10 @@ fn is_alive(pid: u32) -> bool {
     state.is_some_and(|state| !matches!(state, Some('Z' | 'X')))
 }
 
-/// Process id of the coordinator that this guard has started.
-pub(super) fn coordinator_of(guard: u32) -> Option<u32> {
-    let children = std::fs::read_to_string(format!("/proc/{guard}/task/{guard}/children")).ok()?;
+/// Process id of the coordinator that this watchdog has started.
+pub(super) fn coordinator_of(watchdog: u32) -> Option<u32> {
+    let children =
+        std::fs::read_to_string(format!("/proc/{watchdog}/task/{watchdog}/children")).ok()?;
     let is_coordinator = |pid: &u32| {
         let arguments = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         arguments

@@ -1,7 +1,7 @@
 //! A child process in its own process group, which cannot outlive the test.
 //!
 //! **Invariant:** only process groups that this module started get signals. If the test itself is
-//! killed, a guard process notices that its pipe from the test has closed, and kills the group.
+//! killed, a watchdog process notices that its pipe from the test has closed, and kills the group.
 
 use std::fs::OpenOptions;
 use std::os::unix::process::CommandExt;
@@ -16,15 +16,15 @@ use super::wait::until_some;
 
 pub use rustix::process::Signal;
 
-/// Script of the guard: waits until standard input closes, then kills the process group in `$1`.
-const GUARD: &str = r#"trap '' INT TERM HUP; cat >/dev/null; kill -9 -- "-$1" 2>/dev/null"#;
+/// Script of the watchdog: waits until standard input closes, then kills the process group in `$1`.
+const WATCHDOG: &str = r#"trap '' INT TERM HUP; cat >/dev/null; kill -9 -- "-$1" 2>/dev/null"#;
 
 /// A running child with its log file.
 #[derive(Debug)]
 pub struct GroupProcess {
     name: String,
     child: Child,
-    guard: Child,
+    watchdog: Child,
     log: PathBuf,
 }
 
@@ -32,7 +32,7 @@ impl GroupProcess {
     /// Starts `command` in a new process group. Its output is appended to the file `log`.
     ///
     /// # Errors
-    /// If the log cannot be opened, or the program or its guard not be started.
+    /// If the log cannot be opened, or the program or its watchdog not be started.
     pub fn start(name: &str, mut command: Command, log: &Path) -> Result<Self> {
         let out = OpenOptions::new().create(true).append(true).open(log)?;
         let mut child = command
@@ -42,24 +42,24 @@ impl GroupProcess {
             .process_group(0)
             .spawn()
             .with_context(|| format!("start of {name}: {command:?}"))?;
-        let guard = Command::new("bash")
-            .args(["-c", GUARD, "guard", &child.id().to_string()])
+        let watchdog = Command::new("bash")
+            .args(["-c", WATCHDOG, "watchdog", &child.id().to_string()])
             .stdin(Stdio::piped())
             .process_group(0)
             .spawn();
-        let guard = match guard {
-            Ok(guard) => guard,
+        let watchdog = match watchdog {
+            Ok(watchdog) => watchdog,
             Err(error) => {
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(error).context("start of the guard (bash)");
+                return Err(error).context("start of the watchdog (bash)");
             }
         };
         let (name, log) = (name.to_owned(), log.to_owned());
         Ok(Self {
             name,
             child,
-            guard,
+            watchdog,
             log,
         })
     }
@@ -140,8 +140,8 @@ impl Drop for GroupProcess {
     fn drop(&mut self) {
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();
-        let _ = self.guard.kill();
-        let _ = self.guard.wait();
+        let _ = self.watchdog.kill();
+        let _ = self.watchdog.wait();
     }
 }
 
@@ -184,7 +184,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
         let mut process = GroupProcess::start("sleeper", sleeper(), &log).unwrap();
-        drop(process.guard.stdin.take());
+        drop(process.watchdog.stdin.take());
         let status = process.ended(Duration::from_secs(10)).await.unwrap();
         assert!(!status.success());
     }

@@ -114,7 +114,7 @@ impl ActiveFault {
                 rig.cluster.wipe(*lost)?;
                 start(rig, nodes)?;
             }
-            // The guard gives up after several crashes in a short time.
+            // The watchdog gives up after several crashes in a short time.
             Action::Crash(node) => restart_if_ended(rig, *node)?,
             Action::ForgeReports(_)
             | Action::Roll(_)

@@ -40,7 +40,7 @@ impl Cluster {
         Ok(endpoint.connect().await?)
     }
 
-    /// Sends each node forged crash reports about all others, without the guards' secrets.
+    /// Sends each node forged crash reports about all others, without the watchdogs' secrets.
     ///
     /// # Errors
     /// If a node accepts a report or does not respond.

@@ -162,7 +162,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills a coordinator with SIGKILL, but not its guard. The guard reports the crash and
+    /// Kills a coordinator with SIGKILL, but not its watchdog. The watchdog reports the crash and
     /// restarts it.
     ///
     /// # Errors
@@ -171,7 +171,7 @@ impl Cluster {
         self.node(id)?.signal(Signal::KILL)
     }
 
-    /// Waits until a crashed node is ready again. Starts it if its guard has given up after several
+    /// Waits until a crashed node is ready again. Starts it if its watchdog has given up after several
     /// crashes in a short time.
     ///
     /// # Errors
@@ -183,7 +183,7 @@ impl Cluster {
         self.node_mut(id)?.until_ready(READY_WITHIN).await
     }
 
-    /// Kills a node with SIGKILL, guard and coordinator together, and waits until it is gone.
+    /// Kills a node with SIGKILL, watchdog and coordinator together, and waits until it is gone.
     ///
     /// # Errors
     /// If it is not running.

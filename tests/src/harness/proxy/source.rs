@@ -16,7 +16,7 @@ pub(super) fn process_of(local: u16, remote: u16, pids: &[u32]) -> io::Result<Op
     };
     let wanted = format!("socket:[{inode}]");
     let holds = |pid: u32| holds(Path::new(&format!("/proc/{pid}/fd")), &wanted);
-    // `pids` has the guard's process id, but its coordinator opens the connections.
+    // `pids` has the watchdog's process id, but its coordinator opens the connections.
     let is_its = |pid: &&u32| holds(**pid) || coordinator_of(**pid).is_some_and(holds);
     Ok(pids.iter().find(is_its).copied())
 }

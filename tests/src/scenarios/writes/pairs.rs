@@ -226,7 +226,7 @@ impl User {
     }
 }
 
-/// Kills a coordinator while others of its cluster run. Its guard starts it again. `number` selects the coordinator;
+/// Kills a coordinator while others of its cluster run. Its watchdog starts it again. `number` selects the coordinator;
 /// `None` = no kill. Returns the number of kills.
 async fn kill_coordinator(places: &[Place], number: Option<usize>) -> Result<u32> {
     let Some(number) = number else {

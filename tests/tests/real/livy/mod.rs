@@ -32,8 +32,8 @@ async fn run(script: &str, variable: &str) -> Result<()> {
     let mut nodes = Vec::new();
     for id in cluster.ids() {
         let node = cluster.node(id)?;
-        let guard = node.pid().context("a node does not run")?;
-        nodes.push(format!("{}:{guard}", node.livy()));
+        let watchdog = node.pid().context("a node does not run")?;
+        nodes.push(format!("{}:{watchdog}", node.livy()));
     }
     let folder = tempfile::tempdir()?;
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/livy");

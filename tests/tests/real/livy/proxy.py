@@ -16,7 +16,7 @@ _killed_at = time.monotonic()
 
 
 def start(nodes, pause):
-    """Starts the proxy, and returns its port. `nodes` is `PORT:GUARD` for each coordinator, separated by commas: the port
+    """Starts the proxy, and returns its port. `nodes` is `PORT:WATCHDOG` for each coordinator, separated by commas: the port
     for Livy's clients, and the process that starts the coordinator again. `pause`: seconds between two kills."""
     nodes = [node.split(":") for node in nodes.split(",")]
 
@@ -70,11 +70,11 @@ def connect(nodes):
 
 
 def kill(nodes):
-    """Kills the coordinator that gets the requests. Its guard starts it again."""
+    """Kills the coordinator that gets the requests. Its watchdog starts it again."""
     global kills
     nodes.append(nodes.pop(0))
-    guard = nodes[-1][1]
-    children = pathlib.Path(f"/proc/{guard}/task/{guard}/children").read_text().split()
+    watchdog = nodes[-1][1]
+    children = pathlib.Path(f"/proc/{watchdog}/task/{watchdog}/children").read_text().split()
     for child in children:
         os.kill(int(child), signal.SIGKILL)
         kills += 1

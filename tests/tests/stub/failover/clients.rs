@@ -4,12 +4,38 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Marker, Statement, Submit};
+use libra_tests::kill::RetryingClients;
 use reqwest::Method;
 
 use super::{
     Role, TIME_LIMIT, nothing_ran_twice, repeats, session_and_victim, sql, stub, succeeded,
     three_nodes, until_running,
 };
+
+const CLIENTS: usize = 6;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_a_client_that_retries_once_sees_no_error_when_nodes_are_killed() -> Result<()> {
+    let stub = stub().await?;
+    let mut cluster = three_nodes(&stub).isolated(CLIENTS).start().await?;
+    let load = RetryingClients::begin(&cluster.apis(), CLIENTS, true);
+    for turn in 0..repeats(3)? {
+        load.until_each_client_progressed(TIME_LIMIT).await?;
+        let leader = cluster.leader().await?;
+        let victim = if turn % 2 == 0 {
+            leader
+        } else {
+            cluster.others(leader)[0]
+        };
+        cluster.kill9(victim)?;
+        load.until_each_client_progressed(TIME_LIMIT).await?;
+        cluster.restart(victim).await?;
+    }
+    let met = load.finish().await?;
+    assert_eq!(met.failed, Vec::<String>::new());
+    assert_eq!(met.wrong, Vec::<String>::new());
+    nothing_ran_twice(&stub).await
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_poll_and_a_stream_of_events_go_on_over_a_move() -> Result<()> {

@@ -1,4 +1,4 @@
-//! A coordinator crashes, and its guard process reports that to the other nodes. So they do not wait for leases
+//! A coordinator crashes, and its watchdog process reports that to the other nodes. So they do not wait for leases
 //! and election timeouts, which take several seconds here.
 
 use std::time::{Duration, Instant};
@@ -46,7 +46,7 @@ async fn check_crash(role: Role) -> Result<()> {
     ensure!(took < LEASE, "{role:?}: it took {took:?}");
     until_succeeded(&cluster, &cluster.others(victim), &statement.job_id).await?;
 
-    // The guard has restarted the coordinator.
+    // The watchdog has restarted the coordinator.
     cluster.node_mut(victim)?.until_ready(TIME_LIMIT).await?;
     until_succeeded(&cluster, &cluster.ids(), &statement.job_id).await?;
     let after = cluster.any()?.session(&session).await?;

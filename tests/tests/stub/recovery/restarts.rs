@@ -1,4 +1,4 @@
-//! `kill -9` of the guard process `libra serve`, and an immediate restart while its old coordinator still runs.
+//! `kill -9` of the watchdog process `libra serve`, and an immediate restart while its old coordinator still runs.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_
         .await?;
     for round in 0..4 {
         if round % 2 == 1 {
-            // The coordinator dies first, so its guard is about to restart it.
+            // The coordinator dies first, so its watchdog is about to restart it.
             libra.signal(Signal::KILL)?;
         }
         let left = libra.kill_guard()?;

@@ -39,7 +39,7 @@ enum Fault {
     /// A session is moved to another node.
     SessionMoves,
     LeaderTransfer,
-    /// The node crashes. Each other node gets 0 to 2 delayed reports from its guard.
+    /// The node crashes. Each other node gets 0 to 2 delayed reports from its watchdog.
     Crash,
     /// The other nodes get a valid crash report although the node is running.
     FalseReport,
@@ -132,7 +132,7 @@ async fn inject_faults(world: &World, faults: &[Fault], until: Instant) -> Resul
     Ok(())
 }
 
-/// The crash reports that a node's guard would send to the others.
+/// The crash reports that a node's watchdog would send to the others.
 async fn reports(world: &World, id: u64) -> Result<Vec<(u64, ReportCrashRequest)>> {
     let service = world.at(id, |inside| async move { inside.service }).await?;
     let report = |to| (to, crash_report(&service, NodeId(to)));

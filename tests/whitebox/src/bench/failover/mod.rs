@@ -1,6 +1,6 @@
 //! `libra-bench failover`: ends nodes repeatedly and measures the time until every running statement has
 //! its result. The node is the owner of the sessions, the leader, or both. Either the coordinator
-//! alone is killed and its guard reports it, or guard and coordinator are killed and the others
+//! alone is killed and its watchdog reports it, or watchdog and coordinator are killed and the others
 //! notice it by the lease, or the node is stopped with SIGTERM.
 //!
 //! Each statement ends in Spark at about the time when its node dies, so the benchmark measures the
@@ -26,7 +26,7 @@ use round::Round;
 /// Maximum time from a crash to the result of each running statement, in ms.
 const MAX_P50_MS: Goal = Goal::AtMost(250.0);
 const MAX_P99_MS: Goal = Goal::AtMost(500.0);
-/// Maximum time if no guard reports the crash, in ms.
+/// Maximum time if no watchdog reports the crash, in ms.
 const MAX_UNREPORTED_MS: Goal = Goal::AtMost(2_500.0);
 /// Approximate number of sessions with a running statement in each round.
 const SESSIONS: usize = 9;
@@ -50,9 +50,9 @@ pub enum Role {
 /// How a node ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum End {
-    /// Its coordinator is killed, and its guard reports it.
+    /// Its coordinator is killed, and its watchdog reports it.
     Crash,
-    /// Guard and coordinator are killed together.
+    /// Watchdog and coordinator are killed together.
     Together,
     /// It is asked to stop.
     Stop,
