@@ -83,7 +83,7 @@ public final class Application {
     application.hasStarted = true;
     SparkContext context = session.sparkContext();
     while (application.isWanted(application.running(context))) {
-      // The report is a long poll, so this loop does not spin.
+      // Each report to the coordinator is a long poll, so this loop needs no sleep.
       if (context.isStopped()) {
         LOG.error("the SparkContext has stopped: this driver is of no use any more");
         Runtime.getRuntime().halt(1);
@@ -121,7 +121,7 @@ public final class Application {
       System.setProperty("spark.connect.grpc.binding.address", address);
     }
     try {
-      SparkVersion.check();
+      SparkVersion.checkCompatible();
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {
         // Spark Connect finds the Python for user functions only through this variable,

@@ -80,14 +80,14 @@ public final class BatchDriver {
    */
   private static final long COPY_WITHIN_MS = TimeUnit.MINUTES.toMillis(1);
 
-  /** A download from a coordinator that sends nothing for this long is given up. */
+  /** The idle timeout of a download from a coordinator. */
   private static final Duration MAX_SILENCE = Duration.ofSeconds(60);
 
   private static final int MAX_DOWNLOADS = 10;
   private static final long PAUSE_MS = 500;
   private static final long LOG_PAUSE_MS = 200;
 
-  /** Spark's worker kills a driver that has not ended this long after SIGTERM. */
+  /** How long the driver may take to stop after SIGTERM, before Spark's worker kills it. */
   private static final long STOP_WITHIN_MS = 9_000;
 
   private static final int MAX_LAST_BYTES = 64 << 10;
@@ -174,7 +174,7 @@ public final class BatchDriver {
     boolean isWanted = true;
     long since = Clock.now();
     while (isWanted && Clock.now() - since < REPORT_WITHIN_MS) {
-      boolean isCopied = log.lengthToStore() == 0 || log.send();
+      boolean isCopied = log.bytesToReplicate() == 0 || log.tryReplicateAll();
       if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
@@ -203,8 +203,8 @@ public final class BatchDriver {
   }
 
   /**
-   * Deletes the batch's files. Call this only when Libra no longer wants this driver. Without the
-   * files, a replacement would start the program again.
+   * Stops the watchdog and deletes the batch's files. Call this only after Libra has dismissed this
+   * driver: without the files, a restarted driver would run the program again.
    */
   private void leave() {
     watchdog.stop();
@@ -216,8 +216,8 @@ public final class BatchDriver {
     if (submit == null) {
       throw new IOException("the coordinator has sent no command");
     }
-    SparkVersion.check();
-    Path work = BatchProgram.newWorkFolder(folder);
+    SparkVersion.checkCompatible();
+    Path work = BatchProgram.createEmptyWorkFolder(folder);
     Path plugin = work.resolve(PLUGIN);
     Files.createSymbolicLink(plugin, Path.of(plugin()));
     for (Download file : submit.files()) {
@@ -238,7 +238,7 @@ public final class BatchDriver {
       fetch.addAll(missing);
       BatchProgram.runSetupCommand(folder, fetch, environment, () -> isStopped);
     }
-    List<String> command = sparkSubmit(conf, files.arguments());
+    List<String> command = sparkSubmit(conf, files.submitArguments());
     environment.put(BatchAgent.USER_ENV_VAR, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
@@ -308,13 +308,14 @@ public final class BatchDriver {
           List.of("its process has vanished. Look at what it has written before you run it again"));
     }
     return new Outcome(
-        exitCode, exitCode == 0 ? null : FailureLines.of(log.lastLines(MAX_LAST_BYTES)));
+        exitCode, exitCode == 0 ? null : FailureLines.extractFrom(log.lastLines(MAX_LAST_BYTES)));
   }
 
   /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */
   private void reportUntilEnd() {
     while (!hasEnded) {
-      // The report is a long poll of up to two seconds, so this loop does not spin.
+      // Each report to the coordinator is a long poll of up to two seconds, so this loop needs no
+      // sleep.
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
       log.updateFrom(answer);
       if (answer.mustStopProgram() || !answer.mayContinue()) {
@@ -326,7 +327,7 @@ public final class BatchDriver {
 
   private void copyLog() {
     while (!hasEnded) {
-      log.send();
+      log.tryReplicateAll();
       log.truncateIfTooLong();
       Clock.sleep(LOG_PAUSE_MS);
     }
@@ -376,7 +377,7 @@ public final class BatchDriver {
   }
 
   private Report report(String phase, Outcome outcome) {
-    BatchListener.Progress progress = BatchListener.read(folder);
+    BatchListener.Progress progress = BatchListener.readProgress(folder);
     return new Report(
         name,
         phase,

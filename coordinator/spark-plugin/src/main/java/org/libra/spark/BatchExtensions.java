@@ -76,9 +76,10 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
       try {
         RequiredRights needs = new RequiredRights(session, Grants.current());
         needs.add(plan, Caller.current());
-        BatchListener.recordTables(needs.reads(), needs.writes());
+        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
       } catch (RuntimeException | LinkageError error) {
-        // The list of tables only serves the history, so an error here must not fail the program.
+        // Only log the error: the list of tables is for the query history, and must not fail the
+        // program.
         LOG.warn("the history may lack tables that this batch uses", error);
       }
       return plan;

@@ -22,7 +22,7 @@ public final class BatchPlugin implements SparkPlugin {
     return new DriverPlugin() {
       @Override
       public Map<String, String> init(SparkContext context, PluginContext plugin) {
-        SparkVersion.check();
+        SparkVersion.checkCompatible();
         String others = context.conf().get(EXTENSIONS, "");
         context
             .conf()

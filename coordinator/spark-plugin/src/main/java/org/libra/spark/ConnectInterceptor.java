@@ -18,7 +18,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
-import org.libra.spark.tables.IgnoredSettings;
+import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
 import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.TableSettings;
 import org.slf4j.Logger;
@@ -108,11 +108,12 @@ final class ConnectInterceptor implements ServerInterceptor {
   public <Q, A> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
     if (DriverContext.hasStopped()) {
-      call.close(DriverContext.CONTEXT_STOPPED, new Metadata());
+      call.close(DriverContext.CONTEXT_STOPPED_STATUS, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CoordinatorCallHandler.HEADER)) {
-      return CoordinatorCallHandler.answer(call, headers.get(CoordinatorCallHandler.HEADER));
+      return CoordinatorCallHandler.createListener(
+          call, headers.get(CoordinatorCallHandler.HEADER));
     }
     String revision = headers.get(REVISION);
     if (revision != null && isOutdated(revision)) {
@@ -126,8 +127,8 @@ final class ConnectInterceptor implements ServerInterceptor {
     String user = headers.get(USER);
     Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
-    IgnoredSettings.WarningServerCall<Q, A> notingCall =
-        new IgnoredSettings.WarningServerCall<>(call);
+    IgnoreDefaultCommitProtocol.WarningServerCall<Q, A> notingCall =
+        new IgnoreDefaultCommitProtocol.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private String operation;
       private boolean isRefused;

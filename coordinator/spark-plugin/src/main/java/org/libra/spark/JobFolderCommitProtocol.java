@@ -28,7 +28,7 @@ import org.libra.spark.tables.FileSystemLock;
 import org.libra.spark.tables.Folders;
 import org.libra.spark.tables.JobFolder;
 import org.libra.spark.tables.LockedCommand;
-import org.libra.spark.tables.SaveModeAtCommit;
+import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.TableLocks;
 import org.libra.spark.tables.TableVersions;
 import org.slf4j.Logger;
@@ -89,8 +89,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Sends Spark's own class to the tasks instead of this one, so executors do not need the plug-in.
-   * The tasks find their folder's number in the settings of the job.
+   * Serializes this object as Spark's own commit protocol, so that executors do not need the
+   * plug-in's jar. Tasks read the number of the job's temporary folder from the job's settings.
    */
   private Object writeReplace() {
     return new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
@@ -117,8 +117,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
     if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
-      // Deleting at commit time is unsafe with an unknown committer, which may write directly into
-      // the table. So delete the old files now, as plain Spark does.
+      // Delete the old files now, as plain Spark does. An unknown committer may write directly into
+      // the table, so deleting at commit time could remove the new files too.
       for (Path folder : replaced) {
         beforeStep();
         TableVersions.runAndBumpVersions(
@@ -150,9 +150,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
           changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
       return;
     }
-    SaveMode mode = SaveModeAtCommit.of(job.getConfiguration());
+    SaveMode mode = PassSaveModeToCommit.saveModeOf(job.getConfiguration());
     boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
-    TableLocks.Handle handle = COMMITS.handle(table, isExclusive);
+    TableLocks.Handle handle = COMMITS.newHandle(table, isExclusive);
     handle.take();
     try {
       lock = takeLock(job, isExclusive);
@@ -166,9 +166,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
-      // CREATE TABLE AS: keep the job's folder until the table is in the catalog. If the server
-      // dies before that, the folder tells a retry that it may delete the files.
-      command.runAtEnd(() -> removeFolders(job));
+      // For CREATE TABLE AS, keep the job's temporary folder until the table is in the catalog.
+      // After a crash, that folder shows a retry that the table's files are leftovers and may be
+      // deleted.
+      command.runAfterStatement(() -> removeFolders(job));
     } else {
       removeFolders(job);
     }
@@ -223,7 +224,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private void clear(Path folder, JobContext job) throws IOException {
     FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
-    JobFolder.clear(fs, folder, new Path(table));
+    JobFolder.deleteCommittedFiles(fs, folder, new Path(table));
     Folders.removeIfEmpty(fs, folder);
   }
 
@@ -304,8 +305,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Returns Spark's staging folder. During the commit, the returned path has a file system that
-   * checks the locks, because Spark replaces partitions through it.
+   * Returns Spark's staging folder for dynamic partition overwrites. During the commit, each delete
+   * or rename through the returned path first checks that the locks are still held.
    */
   @Override
   @SuppressWarnings("serial")
@@ -376,8 +377,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Wraps an IOException, because the methods of Spark that this class overrides declare no
-   * exceptions.
+   * Runs a file operation, and rethrows its IOException unchecked. The Spark methods that this
+   * class overrides cannot throw checked exceptions.
    */
   private static <T> T orThrow(FileQuestion<T> question) {
     try {

@@ -4,21 +4,21 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
-import org.libra.spark.rights.FileQueryCheck;
+import org.libra.spark.rights.CheckFileQueryRights;
+import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.GrantStatements;
 import org.libra.spark.rights.KeepOwner;
-import org.libra.spark.rights.ProcedureCheck;
+import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RightsCheck;
-import org.libra.spark.rights.SchemaOwner;
-import org.libra.spark.rights.TableListFilter;
-import org.libra.spark.tables.IgnoredSettings;
+import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
 import org.libra.spark.tables.InlineCurrentUser;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
+import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
-import org.libra.spark.tables.SaveModeAtCommit;
-import org.libra.spark.tables.TableLockRule;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.Operations;
 import org.libra.spark.usage.Profiles;
@@ -36,8 +36,8 @@ final class LibraExtensions {
   private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
 
   /**
-   * The extensions object in which the rules are already installed. All sessions of a server share
-   * it.
+   * The SparkSessionExtensions into which the plug-in's rules were installed. All sessions of a
+   * server share this object.
    */
   private static SparkSessionExtensions last;
 
@@ -54,7 +54,8 @@ final class LibraExtensions {
     Option<SparkSession> first = SparkSession.getDefaultSession();
     if (first.isDefined() && first.get().extensions() != last) {
       installForServer(first.get().extensions(), first.get().sparkContext());
-      // Mark the installation as done only now, so that the next call retries after a failure.
+      // Remember the extensions only after the installation has succeeded, so that a failed
+      // installation is retried.
       last = first.get().extensions();
     }
     return first.isDefined();
@@ -71,13 +72,14 @@ final class LibraExtensions {
     extensions.injectCheckRule(
         session ->
             plan -> {
-              RightsCheck.afterAnalysis(plan, (SparkSession) session);
+              RightsCheck.checkAnalyzedPlan(plan, (SparkSession) session);
               return BoxedUnit.UNIT;
             });
-    extensions.injectHintResolutionRule(session -> new ProcedureCheck((SparkSession) session));
-    extensions.injectHintResolutionRule(session -> new FileQueryCheck());
-    extensions.injectHintResolutionRule(session -> new SchemaOwner((SparkSession) session));
-    extensions.injectPostHocResolutionRule(session -> new TableListFilter((SparkSession) session));
+    extensions.injectHintResolutionRule(
+        session -> new CheckProcedureRights((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
+    extensions.injectHintResolutionRule(session -> new RecordSchemaOwner((SparkSession) session));
+    extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
     shareTables(extensions);
   }
@@ -93,9 +95,9 @@ final class LibraExtensions {
   }
 
   /**
-   * Puts the old class name {@link PoolInterceptor} into the interceptor setting, because older
-   * coordinators detect the plug-in by that name. Spark has already loaded its interceptors, so it
-   * is not affected.
+   * Makes the interceptor setting show the old class name {@link PoolInterceptor}, because older
+   * coordinators detect the plug-in by that name. Spark has already loaded its interceptors, and
+   * does not read the setting again.
    */
   private static void showEarlierName(SparkConf conf) {
     if (conf.contains(INTERCEPTORS)) {
@@ -107,9 +109,11 @@ final class LibraExtensions {
   }
 
   /**
-   * A client whose coordinator dies loses all that is in its flow-control window, and Spark must
-   * send that again. gRPC can enlarge the window beyond the 10 MB that Spark keeps by default. Each
-   * running download can fill the buffer, so a small driver gets a smaller one.
+   * Enlarges the buffer of sent responses that Spark Connect replays when a client reattaches.
+   *
+   * <p>When a coordinator dies, all responses in gRPC's flow-control window are lost, and that
+   * window can exceed Spark's default buffer of 10 MB. Each running query has its own buffer, so
+   * the size depends on the driver's heap.
    */
   private static void keepSentResponses(SparkConf conf) {
     long megabytes = Math.max(10, Math.min(64, (Runtime.getRuntime().maxMemory() >> 20) / 32));
@@ -128,11 +132,12 @@ final class LibraExtensions {
    */
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
-    // TableLockRule must come first: it wraps the command, so the rules below see the command only
+    // AddTableLocks must come first: it wraps the command, so the rules below see the command only
     // after its locks are taken.
-    extensions.injectPlanNormalizationRule(session -> new TableLockRule((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new SaveModeAtCommit((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new IgnoredSettings());
+    extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new PassSaveModeToCommit((SparkSession) session));
+    extensions.injectPlanNormalizationRule(session -> new IgnoreDefaultCommitProtocol());
     extensions.injectHintResolutionRule(
         session -> new InvalidateCatalogFunctions((SparkSession) session));
     extensions.injectHintResolutionRule(

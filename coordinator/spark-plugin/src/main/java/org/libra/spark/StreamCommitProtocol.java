@@ -26,7 +26,8 @@ public final class StreamCommitProtocol extends ManifestFileCommitProtocol {
   }
 
   /**
-   * Sends Spark's own class to the tasks instead of this one, so executors do not need the plug-in.
+   * Serializes this object as Spark's own ManifestFileCommitProtocol, so that executors do not need
+   * the plug-in's jar.
    */
   private Object writeReplace() {
     return new ManifestFileCommitProtocol(jobId, table);

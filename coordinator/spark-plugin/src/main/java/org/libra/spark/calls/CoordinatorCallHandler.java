@@ -14,7 +14,7 @@ import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.StateUpdate;
-import org.libra.spark.rights.CatalogObject;
+import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.GrantRequest;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.usage.Operations;
@@ -49,7 +49,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
    * Returns the listener that answers the call. {@code version} is the coordinator's protocol
    * version.
    */
-  public static <Q, A> ServerCall.Listener<Q> answer(ServerCall<Q, A> call, String version) {
+  public static <Q, A> ServerCall.Listener<Q> createListener(
+      ServerCall<Q, A> call, String version) {
     call.request(1);
     return new CoordinatorCallHandler<>(call, version);
   }
@@ -111,12 +112,13 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OPERATIONS_KEY + "/" ->
           Json.write(Operations.changedSince(Long.parseLong(argument), context()));
       case Protocol.RUNNING_TASKS_KEY -> Json.write(Operations.runningTasks(context()));
-      case Protocol.PROFILE_KEY -> Json.write(Profiles.of(argument, context()));
+      case Protocol.PROFILE_KEY_PREFIX -> Json.write(Profiles.reportFor(argument, context()));
       case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.pollNext().map(Json::write).orElse("");
-      case Protocol.OBJECT_INFO_KEY ->
-          Json.write(CatalogObject.describe(Json.read(argument, GrantMessages.Grant.class)));
+      case Protocol.OBJECT_INFO_KEY_PREFIX ->
+          Json.write(
+              CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
       case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissingRights());
-      case Protocol.SESSION_CHANGES_KEY ->
+      case Protocol.SESSION_CHANGES_KEY_PREFIX ->
           SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));
       default -> throw new IllegalArgumentException("unknown key: " + key);
     };
@@ -126,7 +128,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     return switch (key) {
       case Protocol.STATE_KEY -> PushedState.update(Json.read(value, StateUpdate.class), context());
       case Protocol.OPEN_SESSION_KEY ->
-          SessionStates.open(Json.read(value, SessionMessages.Open.class));
+          SessionStates.restoreAndTrack(Json.read(value, SessionMessages.Open.class));
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));
         yield "null";

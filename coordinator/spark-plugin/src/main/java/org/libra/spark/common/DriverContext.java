@@ -20,7 +20,7 @@ public final class DriverContext {
    * The status of all calls after the SparkContext has stopped. Clients do not retry it, and
    * coordinators recognize its text.
    */
-  public static final Status CONTEXT_STOPPED =
+  public static final Status CONTEXT_STOPPED_STATUS =
       Status.FAILED_PRECONDITION.withDescription(
           "the SparkContext of this server has stopped: Spark must be restarted");
 
@@ -56,8 +56,8 @@ public final class DriverContext {
   }
 
   /**
-   * Returns the operation id, or "" in streaming queries and batches, where many statements share
-   * one id.
+   * Returns an id that identifies the current request: its Spark Connect operation id. Returns ""
+   * in streaming queries and batches, which have no id per statement.
    */
   public static String requestId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null

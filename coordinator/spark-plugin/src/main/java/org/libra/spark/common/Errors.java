@@ -38,10 +38,10 @@ public final class Errors {
   private Errors() {}
 
   /**
-   * Throws a SparkException with this error class. The return type only lets callers write {@code
-   * throw Errors.of(…)}.
+   * Throws a SparkException with the given error class. The method never returns; its return type
+   * lets callers write {@code throw Errors.raise(…)}.
    */
-  public static RuntimeException of(String errorClass, String sqlState, String message) {
+  public static RuntimeException raise(String errorClass, String sqlState, String message) {
     return throwUnchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
   }
 

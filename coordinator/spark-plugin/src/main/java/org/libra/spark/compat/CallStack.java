@@ -27,22 +27,25 @@ public final class CallStack {
 
   private CallStack() {}
 
-  /** Returns whether Spark plans a statement for EXPLAIN. */
+  /** Returns whether the current thread is planning a statement for EXPLAIN. */
   public static boolean isInExplain() {
     return EXPLAIN.isOnStack();
   }
 
-  /** Returns whether Spark adds a query to its cache. */
-  public static boolean isInCacheQuery() {
+  /**
+   * Returns whether the current thread is inside Spark's {@code CacheManager.cacheQueryInternal},
+   * which adds a query to the cache.
+   */
+  public static boolean isAddingQueryToCache() {
     return CACHE_QUERY.isOnStack();
   }
 
-  /** Returns whether Spark runs {@code catalog.refreshTable}. */
+  /** Returns whether the current thread is inside {@code catalog.refreshTable}. */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
   }
 
-  /** Returns whether Spark analyses the query of a view. */
+  /** Returns whether the current thread is analyzing the query of a view. */
   public static boolean isInViewResolution() {
     return has(
         type -> type.startsWith(SPARK_SQL),
@@ -73,8 +76,10 @@ public final class CallStack {
   }
 
   /**
-   * Returns whether a matching method is on the stack. {@code types} first selects the frames by
-   * class, because reading the name of a method is slow.
+   * Returns whether the current call stack contains a matching method.
+   *
+   * @param types filters the frames by class name first, because reading a method's name is slow
+   * @param method tests the class name and method name of each remaining frame
    */
   private static boolean has(Predicate<String> types, BiPredicate<String, String> method) {
     return StackWalker.getInstance()

@@ -11,7 +11,7 @@ public final class ConnectMessages {
    * Messages that carry code of the client. Spark runs some of that code before there is a plan to
    * check.
    */
-  public static final Set<String> USER_CODE =
+  public static final Set<String> USER_CODE_MESSAGES =
       Set.of(
           "spark.connect.JavaUDF",
           "spark.connect.PythonDataSource",
@@ -24,8 +24,11 @@ public final class ConnectMessages {
   public static final Set<String> ML_MODEL_FILE_COMMANDS =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 
-  /** The message for pipelines. A pipeline changes tables without a plan that could be checked. */
-  public static final String PIPELINE = "spark.connect.PipelineCommand";
+  /**
+   * The protobuf name of Spark's command for declarative pipelines. A pipeline changes tables
+   * without a plan, so its table rights cannot be checked.
+   */
+  public static final String PIPELINE_COMMAND = "spark.connect.PipelineCommand";
 
   private ConnectMessages() {}
 }

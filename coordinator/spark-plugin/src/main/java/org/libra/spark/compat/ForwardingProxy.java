@@ -31,7 +31,7 @@ public final class ForwardingProxy {
    * the handler.
    */
   @SuppressWarnings("unchecked")
-  public static <T> T of(T target, Handler handler) {
+  public static <T> T create(T target, Handler handler) {
     Set<Class<?>> interfaces = new LinkedHashSet<>();
     for (Class<?> type = target.getClass(); type != null; type = type.getSuperclass()) {
       for (Class<?> candidate : type.getInterfaces()) {
@@ -50,7 +50,7 @@ public final class ForwardingProxy {
                 handler.handle(method, arguments, () -> call(target, method, arguments)));
   }
 
-  /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #of}. */
+  /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #create}. */
   public static boolean isProxy(Object object) {
     return Proxy.isProxyClass(object.getClass());
   }

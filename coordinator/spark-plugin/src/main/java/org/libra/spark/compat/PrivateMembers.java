@@ -36,7 +36,7 @@ public final class PrivateMembers {
 
   /** Returns a copy of the variables in a session's {@code TempVariableManager}, sorted by name. */
   @SuppressWarnings("unchecked")
-  public static Map<String, VariableDefinition> variables(Object manager) {
+  public static Map<String, VariableDefinition> tempVariables(Object manager) {
     try {
       Method variables = manager.getClass().getDeclaredMethod("variables");
       variables.setAccessible(true);
@@ -61,8 +61,11 @@ public final class PrivateMembers {
     registration(function.getFunctionCase()).invoke(planner, function);
   }
 
-  /** Turns a client's table function into one that a session can register. */
-  public static UserDefinedPythonTableFunction tableFunction(
+  /**
+   * Converts a client's Python table function from its protobuf message to the object that Spark
+   * registers.
+   */
+  public static UserDefinedPythonTableFunction toPythonTableFunction(
       SparkConnectPlanner planner, CommonInlineUserDefinedTableFunction function)
       throws ReflectiveOperationException {
     return (UserDefinedPythonTableFunction) tableFunctionFactory().invoke(planner, function);

@@ -20,8 +20,11 @@ public final class SessionPath {
 
   private SessionPath() {}
 
-  /** Returns the entries of the session's path; null if the session has set none. */
-  public static List<List<?>> of(CatalogManager catalogs) {
+  /**
+   * Returns the session's SQL search path as a list of multi-part schema names; null if the session
+   * has set none.
+   */
+  public static List<List<?>> get(CatalogManager catalogs) {
     Option<?> path;
     try {
       path = (Option<?>) catalogs.getClass().getMethod("storedSessionPathEntries").invoke(catalogs);
@@ -42,7 +45,10 @@ public final class SessionPath {
     return entries;
   }
 
-  /** Sets the path that {@link #of} has returned. Null removes the path. */
+  /**
+   * Sets the session's SQL search path, given as a list of multi-part schema names. Null clears the
+   * path.
+   */
   public static void set(CatalogManager catalogs, String[][] path)
       throws ReflectiveOperationException {
     if (path == null) {

@@ -12,7 +12,7 @@ import java.util.Set;
  */
 public final class SparkClasses {
   /** Commands that create a table. In append mode they may write to an existing one instead. */
-  public static final Set<String> CREATE_TABLE =
+  public static final Set<String> CREATE_TABLE_COMMANDS =
       Set.of(
           "CreateDataSourceTableAsSelectCommand",
           "CreateDataSourceTableCommand",
@@ -44,15 +44,19 @@ public final class SparkClasses {
           "RepairTableCommand");
 
   /**
-   * Hive's writer for tables. It commits into a staging folder, and then moves the files itself.
+   * The class name of Spark's command for INSERT into a Hive table. This command commits into a
+   * staging folder, and then moves the files itself.
    */
-  public static final String HIVE_INSERT = "InsertIntoHiveTable";
+  public static final String HIVE_INSERT_COMMAND = "InsertIntoHiveTable";
 
-  /** The command for INSERT OVERWRITE DIRECTORY in Hive format. It also moves its files itself. */
-  public static final String HIVE_INSERT_DIRECTORY = "InsertIntoHiveDirCommand";
+  /**
+   * The class name of Spark's command for INSERT OVERWRITE DIRECTORY in Hive format. This command
+   * moves its output files itself, outside of the commit protocol.
+   */
+  public static final String HIVE_INSERT_DIRECTORY_COMMAND = "InsertIntoHiveDirCommand";
 
   /** Nodes and expressions that run code of a user. */
-  public static final Set<String> USER_CODE =
+  public static final Set<String> USER_CODE_NODES =
       Set.of(
           "AppendColumns",
           "AppendColumnsWithObject",
@@ -80,7 +84,7 @@ public final class SparkClasses {
           "UnresolvedPolymorphicPythonUDTF");
 
   /** Built-in sources and sinks that touch no stored data, and so need no rights. */
-  public static final Set<String> SOURCES_WITHOUT_DATA =
+  public static final Set<String> SOURCES_WITHOUT_STORED_DATA =
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
 
@@ -89,7 +93,7 @@ public final class SparkClasses {
       Set.of("WriteToMicroBatchDataSource", "WriteToStream");
 
   /** Commands that make a function from a class in a jar. */
-  public static final Set<String> CREATE_FUNCTION_FROM_JAR =
+  public static final Set<String> CREATE_FUNCTION_COMMANDS =
       Set.of("CreateFunction", "CreateFunctionCommand");
 
   /** The class name prefix of all plan nodes that read a stream. */
@@ -103,7 +107,7 @@ public final class SparkClasses {
    * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does
    * not change what they compute.
    */
-  public static final Set<String> NODES_WITH_EXPLICIT_COLUMNS =
+  public static final Set<String> NODES_THAT_NAME_INPUT_COLUMNS =
       Set.of(
           "Aggregate",
           "Filter",
@@ -138,7 +142,7 @@ public final class SparkClasses {
   private SparkClasses() {}
 
   /** Returns whether a node with this name is a script or an EXECUTE IMMEDIATE. */
-  public static boolean runsOtherStatements(String node) {
+  public static boolean isScriptOrExecuteImmediate(String node) {
     return node.equals(SCRIPT) || node.contains(EXECUTE_IMMEDIATE_PART);
   }
 
@@ -146,7 +150,7 @@ public final class SparkClasses {
    * Returns whether instances of this class are pure plan data, without process-specific state, so
    * that their fields can be hashed.
    */
-  public static boolean isStatelessPlanClass(Class<?> type) {
+  public static boolean isHashablePlanClass(Class<?> type) {
     String name = type.getName();
     return name.startsWith("scala.Tuple")
         || name.endsWith(HIVE_FUNCTION)

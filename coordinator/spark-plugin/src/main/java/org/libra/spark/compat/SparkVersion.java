@@ -18,7 +18,10 @@ import org.apache.spark.package$;
 public final class SparkVersion {
   private static final Pattern MINOR = Pattern.compile("\\d+\\.\\d+");
 
-  /** This jar does not fit the Spark that runs. The message is one sentence for the operator. */
+  /**
+   * Thrown if this jar was built for another Spark version than the running one. The message is one
+   * sentence for the operator.
+   */
   public static final class MismatchException extends RuntimeException {
     private static final long serialVersionUID = 1;
 
@@ -30,7 +33,7 @@ public final class SparkVersion {
   private SparkVersion() {}
 
   /** Throws {@link MismatchException} if this jar does not fit the Spark that runs. */
-  public static void check() {
+  public static void checkCompatible() {
     Optional<String> mismatch = mismatchMessage();
     if (mismatch.isPresent()) {
       throw new MismatchException(mismatch.get());
@@ -57,7 +60,10 @@ public final class SparkVersion {
     return package$.MODULE$.SPARK_VERSION();
   }
 
-  /** Returns one sentence for the operator if this jar does not fit the Spark that runs. */
+  /**
+   * Returns an error message if this jar was built for another Spark version than the running one;
+   * otherwise empty.
+   */
   public static Optional<String> mismatchMessage() {
     return mismatchMessage(buildVersion(), runtimeVersion());
   }

@@ -65,7 +65,7 @@ public final class Grants {
   }
 
   /** Returns whether the plans of this caller have to be checked. */
-  public boolean checksPlansOf(Caller caller) {
+  public boolean isCheckedFor(Caller caller) {
     return mode != Mode.OFF || caller.isReader();
   }
 
@@ -85,7 +85,7 @@ public final class Grants {
     if (caller.isAdmin() || isOwner) {
       return true;
     }
-    for (List<String> key : need.object().coveringGrantKeys()) {
+    for (List<String> key : need.object().grantKeysOfSelfAndParents()) {
       Map<String, Set<Right>> granted = byObject.get(key);
       if (granted != null) {
         for (String principal : caller.principals()) {
@@ -103,7 +103,7 @@ public final class Grants {
    * Looks up a user other than the caller, such as a view's owner. Groups and role are those from
    * the user's last login.
    */
-  public Caller user(String name) {
+  public Caller lookUpUser(String name) {
     Caller known = users.get(name);
     return known == null ? Caller.of(name, CallerInfo.PLAIN_USER) : known;
   }

@@ -34,7 +34,10 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
 
-  /** The placeholder object for {@link Right#CODE}, which applies to all user code. */
+  /**
+   * The object on which {@link Right#CODE} is granted. There is only one, because the right covers
+   * all user code.
+   */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns a catalog, schema or table. {@code owner} may be null. */
@@ -88,7 +91,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
    * Returns the lookup keys of all grants that cover this object: its own key, and the keys of
    * everything that contains it.
    */
-  public List<List<String>> coveringGrantKeys() {
+  public List<List<String>> grantKeysOfSelfAndParents() {
     List<List<String>> keys = new ArrayList<>();
     if (kind == Kind.PATH) {
       String url = name.get(0);
@@ -108,7 +111,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   /** Returns the lookup key of the grants on exactly this object. */
   public List<String> grantKey() {
-    return coveringGrantKeys().get(0);
+    return grantKeysOfSelfAndParents().get(0);
   }
 
   /** Returns the qualified SQL name, or the path. Empty for {@code CODE}. */

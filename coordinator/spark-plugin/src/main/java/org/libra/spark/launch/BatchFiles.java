@@ -60,7 +60,9 @@ public final class BatchFiles {
           source, parts.length == 1 ? "" : isUrl ? parts[1].replace("%20", " ") : parts[1]);
     }
 
-    /** Returns the name in the working folder. */
+    /**
+     * Returns the name that the file gets in the working folder: its alias, or else its own name.
+     */
     String name() {
       return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias)
           .getName();
@@ -74,8 +76,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns whether the entry names exactly one file or folder. Patterns and missing files are
-     * left to Spark.
+     * Returns whether the entry names one existing local file or folder, or one remote URL without
+     * wildcards. Spark handles all other entries itself.
      */
     boolean isSingle() {
       return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
@@ -91,8 +93,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Links or copies local files into the working folder. Returns the arguments with which {@link
-   * #main} fetches the rest; empty if nothing is left.
+   * Links or copies local files into the working folder. Returns the arguments for {@link #main},
+   * which downloads remote files and unpacks archives; empty if there are none.
    */
   public List<String> placeLocalFiles() throws IOException {
     List<String> rest = new ArrayList<>();
@@ -104,8 +106,8 @@ public final class BatchFiles {
         } else if (file.alias().isEmpty() || Files.isDirectory(file.local())) {
           Files.createSymbolicLink(work.resolve(file.name()), file.local());
         } else {
-          // A renamed file must be a copy, because Spark would follow a link and use the name of
-          // its target.
+          // Copy a file that has an alias. Spark would resolve a symbolic link, and use the
+          // original name instead of the alias.
           Files.copy(file.local(), work.resolve(file.name()));
         }
       }
@@ -123,8 +125,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive out of the working folder if its name collides with the folder to unpack it
-   * into. An archive that is also listed as a file or jar is not moved.
+   * Moves an archive out of the working folder if the archive has the same name as the folder that
+   * it unpacks into. The archive stays if the batch also lists it as a file or jar.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());
@@ -143,7 +145,7 @@ public final class BatchFiles {
    * Returns the {@code spark-submit} arguments, with each aliased file replaced by its renamed
    * copy. Call this after all files are in place.
    */
-  public List<String> arguments() {
+  public List<String> submitArguments() {
     List<String> files = new ArrayList<>();
     for (String text : list(FILES)) {
       Entry file = Entry.of(text, work);

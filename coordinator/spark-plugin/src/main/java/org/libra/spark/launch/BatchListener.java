@@ -61,10 +61,10 @@ public final class BatchListener extends SparkListener {
       List<String> writes) {}
 
   /**
-   * Returns what the listener has written last. Without a Spark application, all fields are null or
-   * empty.
+   * Reads the progress file in the batch's folder. If the program has started no Spark application,
+   * all fields of the result are null or empty.
    */
-  public static Progress read(Path folder) {
+  public static Progress readProgress(Path folder) {
     try {
       return Json.read(Files.readString(folder.resolve(FILE)), Progress.class);
     } catch (IOException noApplication) {
@@ -72,7 +72,7 @@ public final class BatchListener extends SparkListener {
     }
   }
 
-  /** Notes the tables of a plan that runs. */
+  /** Adds the tables that a plan reads and writes to the batch's progress file. */
   public static synchronized void recordTables(Set<String> reads, Set<String> writes) {
     boolean hasNewReads = READS.size() < MAX_TABLES && READS.addAll(reads);
     boolean hasNewWrites = WRITES.size() < MAX_TABLES && WRITES.addAll(writes);
@@ -90,7 +90,8 @@ public final class BatchListener extends SparkListener {
   }
 
   /**
-   * Writes the file again at the first job, because by then Spark knows the address of its web UI.
+   * Rewrites the progress file when the first job starts, because by then Spark knows the URL of
+   * its web UI.
    */
   @Override
   public void onJobStart(SparkListenerJobStart event) {
@@ -124,7 +125,7 @@ public final class BatchListener extends SparkListener {
     String uiUrl = context.flatMap(SparkContext::uiWebUrl).getOrElse(() -> null);
     Progress progress =
         new Progress(
-            applicationId, uiUrl, USAGE.toBatchTotals(), List.copyOf(READS), List.copyOf(WRITES));
+            applicationId, uiUrl, USAGE.toResourceUsage(), List.copyOf(READS), List.copyOf(WRITES));
     Path file = Path.of(folder, FILE);
     Path next = Path.of(folder, FILE + ".new");
     try {

@@ -35,8 +35,8 @@ public final class BatchLog {
   private static final long TURN_MS = 5_000;
 
   /**
-   * How many bytes the local log may exceed Libra's size limit before it is truncated. The excess
-   * is kept because error messages are at the end.
+   * The number of bytes by which the local log may exceed Libra's size limit before it is
+   * truncated. The margin preserves the error messages at the end of the log.
    */
   private static final long MAX_REST = 16 << 20;
 
@@ -56,11 +56,11 @@ public final class BatchLog {
    */
   private volatile long written;
 
-  /** How many bytes each node has. */
+  /** The number of log bytes that each coordinator node has stored, by node id. */
   private final Map<Integer, Long> stored = new HashMap<>();
 
   /**
-   * Creates the copier for a log file.
+   * Creates the replicator for a batch's log file.
    *
    * @param path the batch's REST path, which is the same on each node
    */
@@ -81,7 +81,7 @@ public final class BatchLog {
   }
 
   /** Returns how many bytes to replicate: the log's length, capped at Libra's size limit. */
-  public long lengthToStore() {
+  public long bytesToReplicate() {
     return Math.min(file.toFile().length(), maxLength);
   }
 
@@ -93,15 +93,18 @@ public final class BatchLog {
 
   /** Returns the ids of the nodes that have the whole log. */
   public synchronized List<Integer> nodesWithFullCopy() {
-    long length = lengthToStore();
+    long length = bytesToReplicate();
     return nodes.keySet().stream()
         .filter(node -> stored.getOrDefault(node, 0L) >= length)
         .sorted()
         .toList();
   }
 
-  /** Sends new output to the nodes. Returns whether all of them have the whole log now. */
-  public synchronized boolean send() {
+  /**
+   * Sends new log output to the coordinator nodes that store the log. Returns whether all these
+   * nodes now have the whole log.
+   */
+  public synchronized boolean tryReplicateAll() {
     Map<Integer, String> receivers = nodes;
     for (Map.Entry<Integer, String> node : receivers.entrySet()) {
       try {
@@ -118,7 +121,7 @@ public final class BatchLog {
     try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
       while (Clock.now() - since < TURN_MS) {
         long offset = stored.getOrDefault(node, 0L);
-        int length = (int) Math.min(chunk.length, lengthToStore() - offset);
+        int length = (int) Math.min(chunk.length, bytesToReplicate() - offset);
         if (length <= 0) {
           return;
         }

@@ -79,12 +79,14 @@ public final class BatchProgram {
   /** How long the program may take to end after SIGTERM. */
   private static final long END_WITHIN_MS = 10_000;
 
-  /** Stands for the exit code if the program has vanished without leaving one. */
+  /**
+   * The exit code that is reported if the program disappeared and its real exit code is not known.
+   */
   public static final int UNKNOWN_EXIT_CODE = -1;
 
   private final Path folder;
 
-  /** The script's process; null if an earlier driver has started it. */
+  /** The wrapper script's process; null if an earlier driver started the script. */
   private final Process started;
 
   private BatchProgram(Path folder, Process started) {
@@ -101,7 +103,7 @@ public final class BatchProgram {
    * Creates an empty working directory. A driver that was killed before the program's start may
    * have left files.
    */
-  public static Path newWorkFolder(Path folder) throws IOException {
+  public static Path createEmptyWorkFolder(Path folder) throws IOException {
     delete(workFolder(folder));
     return Files.createDirectories(workFolder(folder));
   }
@@ -235,8 +237,8 @@ public final class BatchProgram {
   }
 
   /**
-   * Returns the number that the script has written into this file; empty if it has not written the
-   * whole line yet.
+   * Reads the number in one of the wrapper script's files, such as its pid. Returns empty if the
+   * script has not finished writing the file.
    */
   private Optional<Long> number(String file) {
     try {
@@ -249,14 +251,17 @@ public final class BatchProgram {
     }
   }
 
-  /** Returns whether the script's process is known. */
+  /**
+   * Returns whether the wrapper script's process is known: this driver started it, or its pid file
+   * exists.
+   */
   private boolean hasBegun() {
     return started != null || number("pid").isPresent();
   }
 
   /**
-   * Returns the script's process, which waits for the program; null if it has ended, or is not
-   * known yet.
+   * Returns the wrapper script's process; null if the script has exited or its pid is not known
+   * yet.
    */
   private ProcessHandle process() {
     if (started != null) {
@@ -281,13 +286,11 @@ public final class BatchProgram {
     Stream.concat(all.stream(), processes().stream()).forEach(ProcessHandle::destroyForcibly);
   }
 
-  /**
-   * Returns all processes of the program, also those whose parent has ended. The script is
-   * excluded.
-   */
+  /** Returns the program's processes, including orphans, but not the wrapper script. */
   private List<ProcessHandle> processes() {
     if (!hasBegun()) {
-      // Without the script's process id, the script could be mistaken for a process of the program.
+      // Return no processes until the wrapper script's pid is known. The script could otherwise be
+      // mistaken for a process of the program.
       return List.of();
     }
     ProcessHandle script = process();
@@ -320,7 +323,8 @@ public final class BatchProgram {
   /** Deletes the files of a program that has ended, and the folder if it is empty then. */
   public static void deleteFiles(Path folder) {
     FILES.forEach(name -> delete(folder.resolve(name)));
-    // Ignore a failure: if a Spark worker owns the folder, it still holds the worker's files.
+    // Delete the batch's folder if it is empty. This fails harmlessly if a Spark worker keeps its
+    // own files there.
     folder.toFile().delete();
   }
 

@@ -56,8 +56,8 @@ public final class BatchWatchdog {
   }
 
   /**
-   * Returns a watchdog that does nothing. A replacement driver uses it, because the script that
-   * started that driver still watches it.
+   * Returns a watchdog that does nothing. A restarted driver uses it, because the original watchdog
+   * still watches that driver.
    */
   public static BatchWatchdog noOp() {
     return new BatchWatchdog(OutputStream.nullOutputStream());

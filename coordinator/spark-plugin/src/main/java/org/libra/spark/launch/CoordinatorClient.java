@@ -129,9 +129,9 @@ public final class CoordinatorClient {
   /**
    * Downloads a file from the first coordinator that has it.
    *
-   * @param maxSilence if nothing arrives for this long, the next coordinator is asked
-   * @param isStopped whether nobody needs the file any more
-   * @throws IOException none of them has sent it; the message has the last reason
+   * @param maxSilence the idle timeout, after which the next coordinator is tried
+   * @param isStopped returns true to abort the download
+   * @throws IOException if no coordinator delivers the file; the message describes the last failure
    */
   public void download(String path, Path file, Duration maxSilence, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
@@ -151,10 +151,10 @@ public final class CoordinatorClient {
   }
 
   /**
-   * Downloads a file from one URL. Returns the HTTP status.
+   * Downloads a file from one URL, and returns the HTTP status.
    *
-   * <p>The timeout of a request does not help here: before JDK 26 it ends when the body begins, and
-   * later it also limits a download that makes progress.
+   * <p>This method implements its own idle timeout. HttpClient's request timeout does not cover the
+   * body before JDK 26, and from JDK 26 on it also aborts downloads that make progress.
    */
   private int fetch(String url, Path file, Duration maxSilence, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
@@ -200,8 +200,8 @@ public final class CoordinatorClient {
   }
 
   /**
-   * Replaces the coordinator addresses by those from an answer, because cluster membership changes.
-   * The coordinator that has answered always stays in the list.
+   * Updates the list of coordinator addresses from a response, because cluster membership can
+   * change. The coordinator that sent the response always stays in the list.
    */
   private void follow(String answered, List<String> known) {
     List<String> next = new ArrayList<>(known);

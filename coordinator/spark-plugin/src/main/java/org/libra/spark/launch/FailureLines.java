@@ -34,7 +34,7 @@ public final class FailureLines {
    *
    * @param output the last lines that the program has written
    */
-  public static List<String> of(List<String> output) {
+  public static List<String> extractFrom(List<String> output) {
     int begin = 0;
     for (int i = 0; i < output.size(); i++) {
       if (BEGIN.matcher(output.get(i)).lookingAt()) {

@@ -27,12 +27,12 @@ public final class ApplicationMessages {
       @MayBeAbsent int executors,
       @MayBeAbsent boolean lacksExecutors,
       @MayBeAbsent @JsonProperty("reason") String failureReason) {
-    /** Asks whether the driver may start Spark. */
+    /** Creates the first report, which asks whether the driver may start Spark. */
     public static Report starting(String driverId, String secret) {
       return new Report(driverId, "starting", secret, null, null, null, null, null, 0, false, null);
     }
 
-    /** Says that the Spark Connect server accepts connections. */
+    /** Creates the report that the Spark Connect server accepts connections. */
     public static Report ready(
         String driverId,
         String secret,
@@ -56,18 +56,18 @@ public final class ApplicationMessages {
           null);
     }
 
-    /** Says that the driver is alive. */
+    /** Creates the heartbeat report of a running driver. */
     public static Report running(String driverId, int executors, boolean lacksExecutors) {
       return new Report(
           driverId, "running", null, null, null, null, null, null, executors, lacksExecutors, null);
     }
 
-    /** Says why Spark did not start. */
+    /** Creates the report that Spark failed to start. */
     public static Report failed(String driverId, String reason) {
       return new Report(driverId, "failed", null, null, null, null, null, null, 0, false, reason);
     }
 
-    /** Says that the driver exits. */
+    /** Creates the report that the driver is exiting. */
     public static Report ended(String driverId) {
       return new Report(driverId, "ended", null, null, null, null, null, null, 0, false, null);
     }

@@ -82,6 +82,6 @@ public final class BatchMessages {
    */
   public record Download(String name, String url, String sha256) {}
 
-  /** Says how many bytes of the log a node has. */
+  /** A coordinator's answer to a log upload: the number of log bytes that it has stored. */
   public record LogLength(long length) {}
 }

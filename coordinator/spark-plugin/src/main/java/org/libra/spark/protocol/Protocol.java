@@ -11,7 +11,7 @@ public final class Protocol {
   public static final int VERSION = 1;
 
   /**
-   * The optional calls that this plug-in answers: {@link #OBJECT_INFO_KEY} and {@link
+   * The optional calls that this plug-in answers: {@link #OBJECT_INFO_KEY_PREFIX} and {@link
    * #MISSING_RIGHTS_KEY}.
    */
   public static final List<String> FEATURES = List.of("catalog-object", "missing-rights");
@@ -22,7 +22,7 @@ public final class Protocol {
    */
   public static final String VERSION_MISMATCH_PREFIX = "LIBRA_PLUGIN_MISMATCH: ";
 
-  /** A coordinator sets this key to a {@link StateUpdate}. */
+  /** The config key through which a coordinator pushes a {@link StateUpdate} to the plug-in. */
   public static final String STATE_KEY = "libra.state";
 
   /**
@@ -38,9 +38,10 @@ public final class Protocol {
   public static final String RUNNING_TASKS_KEY = "libra.tasks";
 
   /**
-   * Reading this key gives a {@link ProfileReport}. The id of an operation is appended to the key.
+   * The prefix of the config key that returns an operation's {@link ProfileReport}. The operation
+   * id follows the prefix.
    */
-  public static final String PROFILE_KEY = "libra.profile/";
+  public static final String PROFILE_KEY_PREFIX = "libra.profile/";
 
   /**
    * Coordinators long-poll this key: a read blocks for up to two seconds, until a {@link
@@ -48,26 +49,31 @@ public final class Protocol {
    */
   public static final String GRANT_REQUESTS_KEY = "libra.grant-requests";
 
-  /** A coordinator sets this key to a {@link GrantMessages.Answer}. */
+  /**
+   * The config key through which a coordinator sends a {@link GrantMessages.Answer} to the plug-in.
+   */
   public static final String GRANT_ANSWER_KEY = "libra.grant-answer";
 
   /**
-   * Reading this key, with a grant in JSON appended, returns the {@link GrantMessages.ObjectInfo}
-   * of the grant's table, schema or catalog.
+   * The prefix of the config key that returns the {@link GrantMessages.ObjectInfo} of a table,
+   * schema or catalog. A grant on that object, in JSON, follows the prefix.
    */
-  public static final String OBJECT_INFO_KEY = "libra.object/";
+  public static final String OBJECT_INFO_KEY_PREFIX = "libra.object/";
 
   /** Reading this key returns the rights that users were found to lack since the previous read. */
   public static final String MISSING_RIGHTS_KEY = "libra.missing-rights";
 
-  /** A coordinator sets this key to a {@link SessionMessages.Open}. */
+  /**
+   * The config key through which a coordinator sends a {@link SessionMessages.Open} request to the
+   * plug-in.
+   */
   public static final String OPEN_SESSION_KEY = "libra.session";
 
   /**
-   * Reading this key gives {@link SessionMessages.Changes}. A {@link
-   * SessionMessages.ChangesRequest} is appended to the key.
+   * The prefix of the config key that returns a session's {@link SessionMessages.Changes}. A {@link
+   * SessionMessages.ChangesRequest} in JSON follows the prefix.
    */
-  public static final String SESSION_CHANGES_KEY = "libra.session/";
+  public static final String SESSION_CHANGES_KEY_PREFIX = "libra.session/";
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the
@@ -84,13 +90,13 @@ public final class Protocol {
    */
   public static final String OUTDATED_REVISION_TRAILER = "libra-behind";
 
-  /** Names the scheduler pool of a statement. */
+  /** The gRPC header with the name of a statement's scheduler pool. */
   public static final String POOL_HEADER = "libra-pool";
 
-  /** Names the user of a statement. */
+  /** The gRPC header with the name of the user who runs a statement. */
   public static final String USER_HEADER = "libra-user";
 
-  /** Carries the {@link CallerInfo} of a request. */
+  /** The gRPC header with the {@link CallerInfo} of a request. */
   public static final String CALLER_HEADER = "libra-caller-bin";
 
   /**

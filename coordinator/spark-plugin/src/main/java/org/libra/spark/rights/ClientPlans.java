@@ -73,7 +73,7 @@ public final class ClientPlans {
     while (!open.isEmpty()) {
       Message message = open.pop();
       String type = message.getDescriptorForType().getFullName();
-      if (ConnectMessages.USER_CODE.contains(type)) {
+      if (ConnectMessages.USER_CODE_MESSAGES.contains(type)) {
         needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
         needs.add(
@@ -81,7 +81,7 @@ public final class ClientPlans {
                 caller,
                 Right.PATH,
                 Securable.path((String) message.getField(field(message, "path")))));
-      } else if (type.equals(ConnectMessages.PIPELINE)) {
+      } else if (type.equals(ConnectMessages.PIPELINE_COMMAND)) {
         needs.add(new RequiredRight(caller, Right.OWN, Securable.adminCommand("pipelines")));
       }
       try {

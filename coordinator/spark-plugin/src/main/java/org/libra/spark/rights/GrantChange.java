@@ -62,7 +62,7 @@ final class GrantChange implements ExternalCommandRunner {
             isRevoke,
             grants,
             users,
-            CatalogObject.of(object, session).toMessage());
+            CatalogLookupResult.lookUp(object, session).toMessage());
     try {
       return GrantRequest.send(request).stream()
           .map(warning -> "Warning: " + warning)

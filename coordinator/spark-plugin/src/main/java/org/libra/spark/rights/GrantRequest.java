@@ -64,7 +64,7 @@ public final class GrantRequest {
       GrantMessages.Answer answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
       String error = answer.error();
       if (answer.isNotRevoked()) {
-        throw Errors.of("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
+        throw Errors.raise("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
       }
       if (!error.isEmpty()) {
         throw new IllegalStateException(error);
@@ -73,7 +73,7 @@ public final class GrantRequest {
     } catch (TimeoutException | ExecutionException late) {
       throw new IllegalStateException("Libra has not confirmed it in time; run it again", late);
     } finally {
-      // Libra must not receive the request after its statement has failed.
+      // Withdraw the request, so that Libra cannot pick it up after the statement has failed.
       synchronized (GrantRequest.class) {
         OPEN.remove(id);
       }

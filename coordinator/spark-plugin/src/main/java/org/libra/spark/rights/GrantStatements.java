@@ -74,7 +74,7 @@ public final class GrantStatements {
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
-    return ForwardingProxy.of(
+    return ForwardingProxy.create(
         parser,
         (method, arguments, other) -> {
           if (!method.getName().startsWith("parsePlan")) {
@@ -204,13 +204,14 @@ public final class GrantStatements {
       needs.addOwnership(object, caller);
       seesAll = needs.missing().isEmpty();
     }
-    // Everybody may see the owner, because the error for a missing right names the owner anyway.
+    // Show the object's owner to every user. The owner is no secret, because permission errors name
+    // the owner too.
     Set<Grants.Grant> shown =
         new LinkedHashSet<>(
-            object == null ? List.of() : CatalogObject.of(object, session).owners());
+            object == null ? List.of() : CatalogLookupResult.lookUp(object, session).owners());
     for (Grants.Grant grant : grants.allGrants) {
       boolean isMeant =
-          object == null || object.coveringGrantKeys().contains(grant.object().grantKey());
+          object == null || object.grantKeysOfSelfAndParents().contains(grant.object().grantKey());
       if (isMeant && (seesAll || caller.principals().contains(grant.principal()))) {
         shown.add(grant);
       }
@@ -257,7 +258,7 @@ public final class GrantStatements {
   private static RuntimeException wrong(String found) {
     String allowed =
         "GRANT right ON object TO name, REVOKE right ON object FROM name, or SHOW GRANTS ON object";
-    return Errors.of(
+    return Errors.raise(
         "PARSE_SYNTAX_ERROR", "42601", "not expected: " + found + ". The statement is " + allowed);
   }
 }

@@ -39,7 +39,7 @@ public final class KeepOwner extends Rule<LogicalPlan> {
   public LogicalPlan apply(LogicalPlan plan) {
     if (plan instanceof SaveAsV1TableCommand save && save.mode() == SaveMode.Overwrite) {
       CatalogTable table = save.tableDesc();
-      String owner = find(() -> CatalogObject.ownerOfTable(table.identifier(), session));
+      String owner = find(() -> CatalogLookupResult.ownerOfTable(table.identifier(), session));
       boolean isKept = owner == null || owner.equals(table.owner());
       return isKept
           ? plan
@@ -49,8 +49,8 @@ public final class KeepOwner extends Rule<LogicalPlan> {
     if (owner == null || owner.equals(CurrentUserContext.getCurrentUser())) {
       return plan;
     }
-    // In the query, current_user() must still be the user who replaces the table, and not the
-    // owner.
+    // Evaluate current_user() in the query now. The command will run as the table's owner, but the
+    // query must see the user who sent it.
     LogicalPlan command =
         plan instanceof ReplaceTableAsSelect replace
             ? CaseClass.copy(
@@ -68,15 +68,18 @@ public final class KeepOwner extends Rule<LogicalPlan> {
       // Prevent privilege escalation: a view runs with its owner's rights, so a non-administrator
       // who replaces it must become its owner.
       boolean wouldGainRights =
-          Grants.current().checksPlansOf(Caller.current()) && !Caller.current().isAdmin();
-      return wouldGainRights ? null : find(() -> CatalogObject.ownerOfTable(view.name(), session));
+          Grants.current().isCheckedFor(Caller.current()) && !Caller.current().isAdmin();
+      return wouldGainRights
+          ? null
+          : find(() -> CatalogLookupResult.ownerOfTable(view.name(), session));
     }
     LogicalPlan name =
         plan instanceof ReplaceTable table
             ? table.name()
             : plan instanceof ReplaceTableAsSelect table ? table.name() : null;
     if (name instanceof ResolvedIdentifier table) {
-      return find(() -> CatalogObject.ownerOfTable(table.catalog(), table.identifier(), session));
+      return find(
+          () -> CatalogLookupResult.ownerOfTable(table.catalog(), table.identifier(), session));
     }
     return null;
   }

@@ -66,8 +66,8 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class RequiredRights {
 
   /**
-   * The names of the fields that hold a command's target. All other plans in a command are only
-   * read.
+   * The names of the fields in which Spark's commands hold their target, such as the table to
+   * change. Plans in other fields are treated as inputs.
    */
   private static final Set<String> TARGETS =
       Set.of(
@@ -92,8 +92,8 @@ public final class RequiredRights {
       Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
   /**
-   * Data sources whose data location is known: the table's folder, or an option that matches {@link
-   * #SOURCE_OPTIONS}.
+   * The data sources whose location can be checked against PATH grants. Their data is in the
+   * table's folder, or at the path or URL in their options.
    */
   private static final Set<String> SOURCES_WITH_PLACE =
       Set.of(
@@ -130,14 +130,14 @@ public final class RequiredRights {
   /**
    * Returns the names of the tables and views that the plan reads, those inside of views included.
    */
-  public Set<String> reads() {
+  public Set<String> tablesRead() {
     return names(reads);
   }
 
   /**
    * Returns the names of the tables and views whose rows, columns or existence the plan changes.
    */
-  public Set<String> writes() {
+  public Set<String> tablesWritten() {
     return names(writes);
   }
 
@@ -154,7 +154,7 @@ public final class RequiredRights {
     return needs.stream().anyMatch(need -> need.right() == Right.CODE);
   }
 
-  /** Returns the rights that the plan needs and nobody has granted. */
+  /** Returns the required rights that the user lacks. */
   List<RequiredRight> missing() {
     List<RequiredRight> missing = new ArrayList<>(needs);
     missing.removeIf(need -> grants.allows(need) || ownsSchema(need));
@@ -175,7 +175,7 @@ public final class RequiredRights {
     }
     Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;
     return !need.caller().name().isEmpty()
-        && need.caller().name().equals(SchemaOwner.of(schema, session));
+        && need.caller().name().equals(RecordSchemaOwner.ownerOf(schema, session));
   }
 
   /** Adds the right that a user needs to grant rights on this object. */
@@ -187,7 +187,9 @@ public final class RequiredRights {
     }
   }
 
-  /** Returns whether this thread's caller has one of these rights on a table. */
+  /**
+   * Returns whether the current thread's caller has at least one of the given rights on the table.
+   */
   boolean allow(TableIdentifier table, List<Right> any) {
     return any.stream()
         .anyMatch(
@@ -198,7 +200,9 @@ public final class RequiredRights {
             });
   }
 
-  /** Returns whether this thread's caller has one of these rights on a table. */
+  /**
+   * Returns whether the current thread's caller has at least one of the given rights on the table.
+   */
   boolean allow(CatalogPlugin catalog, Identifier table, List<Right> any) {
     return any.stream()
         .anyMatch(
@@ -209,7 +213,7 @@ public final class RequiredRights {
             });
   }
 
-  /** Adds what a plan needs if this caller runs it. */
+  /** Adds the rights that the caller needs to run the plan. */
   public void add(LogicalPlan plan, Caller caller) {
     if (plan instanceof View view) {
       addView(view, caller);
@@ -239,7 +243,7 @@ public final class RequiredRights {
     }
     table(view.desc(), Right.SELECT, caller);
     String owner = view.desc().owner();
-    add(view.child(), owner == null || owner.isEmpty() ? caller : grants.user(owner));
+    add(view.child(), owner == null || owner.isEmpty() ? caller : grants.lookUpUser(owner));
   }
 
   private void add(Expression expression, Caller caller) {
@@ -258,7 +262,7 @@ public final class RequiredRights {
   }
 
   private void addCode(Object node, Caller caller) {
-    if (SparkClasses.USER_CODE.contains(node.getClass().getSimpleName())) {
+    if (SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
@@ -278,7 +282,8 @@ public final class RequiredRights {
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
-      // These nodes appear when a statement reads a table's metadata, which needs SELECT too.
+      // A resolved table or view appears here when a statement reads its metadata. That needs
+      // SELECT too.
       target(plan, new Demand(Right.SELECT, false), caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
@@ -286,8 +291,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for the source of a stream. Its fields are inspected by type, because the
-   * classes differ between versions of Spark.
+   * Adds the rights for reading a streaming source. The source node's fields are matched by type,
+   * because the node's class differs between Spark versions.
    */
   private void stream(Product source, Caller caller) {
     CatalogPlugin catalog = null;
@@ -334,7 +339,7 @@ public final class RequiredRights {
     boolean isOwn =
         command instanceof ExternalCommandExecutor it
             && it.runner().getClass().getName().startsWith("org.libra.spark.");
-    if (SparkClasses.CREATE_FUNCTION_FROM_JAR.contains(name) || (right == Right.CODE && !isOwn)) {
+    if (SparkClasses.CREATE_FUNCTION_COMMANDS.contains(name) || (right == Right.CODE && !isOwn)) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
     if (right == null && !CommandRights.isFree(name)) {
@@ -393,8 +398,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Returns what a CREATE command needs if its target already exists: OWN to replace the target,
-   * and MODIFY to append to it.
+   * Returns the rights that a CREATE command needs on its target. If the target exists, replacing
+   * it needs OWN, and appending to it needs MODIFY.
    */
   private static Demand toCreate(Product command) {
     Right ifExists = null;
@@ -418,7 +423,7 @@ public final class RequiredRights {
     return new Demand(ifExists, true);
   }
 
-  /** Adds the rights that one field of a command needs. */
+  /** Adds the rights required by one field of a command, such as its target table or its query. */
   private void element(String name, Object value, Demand demand, Caller caller) {
     if (value instanceof Option<?> option) {
       if (option.isDefined()) {
@@ -524,8 +529,8 @@ public final class RequiredRights {
       named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
     }
     if (writes.stream().noneMatch(it -> it.name().equals(name))) {
-      // The table was not found. A case-sensitive catalog may have it under another spelling, so
-      // the right is still required.
+      // Require the right even though the table was not found. A case-sensitive catalog may have
+      // the table under another spelling.
       need(demand.right(), table, caller);
     }
   }
@@ -550,7 +555,8 @@ public final class RequiredRights {
 
   private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
     SessionCatalog catalog = catalog();
-    // A command that creates a table ignores temporary views of the same name.
+    // Check whether the name means a temporary view. It never does in a CREATE command, because
+    // Spark ignores temporary views there.
     boolean isTemporary =
         !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
     // The new name in a RENAME needs no right, because the table stays in its schema.
@@ -569,8 +575,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Returns whether a table may exist although the catalog has answered with this error. Its owner
-   * is not known then.
+   * Returns whether a table may exist although loading it failed with this error. Only a "not
+   * found" error proves that the table does not exist.
    */
   static boolean mayExist(Exception error) {
     return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
@@ -586,8 +592,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for a table definition in a command. A location or data source needs a right
-   * only if it differs from that of the existing table.
+   * Adds the rights that a command needs for its table definition. The table's location and data
+   * source need rights only if they are new or changed.
    */
   private void definition(CatalogTable table, Demand demand, Caller caller) {
     TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
@@ -653,9 +659,10 @@ public final class RequiredRights {
       paths(files.fileIndex().rootPaths(), caller);
     } else if (source instanceof JDBCRelation database) {
       path(database.jdbcOptions().url(), caller);
-    } else if (SparkClasses.USER_CODE.contains(source.getClass().getSimpleName())) {
+    } else if (SparkClasses.USER_CODE_NODES.contains(source.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
-    } else if (!SparkClasses.SOURCES_WITHOUT_DATA.contains(source.getClass().getSimpleName())) {
+    } else if (!SparkClasses.SOURCES_WITHOUT_STORED_DATA.contains(
+        source.getClass().getSimpleName())) {
       need(Right.PATH, Securable.dataSource(source), caller);
     }
   }

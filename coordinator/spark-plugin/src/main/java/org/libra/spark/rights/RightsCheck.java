@@ -40,8 +40,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   private static final String SQL_STATE = "42501";
 
   /**
-   * The prefix of the settings that define catalogs. With them, a session could make a table's name
-   * point to other data.
+   * The prefix of the settings that define catalogs. Setting them is restricted, because a session
+   * could redirect a table name to other data.
    */
   private static final String CATALOGS = "spark.sql.catalog.";
 
@@ -65,7 +65,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Checks a plan just before its execution. */
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Skip the slow stack inspection outside of a SQL execution: no command can be running then.
+    // Skip plans that an already checked command runs internally. Test for a SQL execution first,
+    // because inspecting the stack is slow.
     boolean isInExecution =
         session.sparkContext().getLocalProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
     if (isInExecution && isPartOfCommand()) {
@@ -75,24 +76,24 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     if (needs.hasTables()) {
-      Operations.recordTables(needs.reads(), needs.writes());
+      Operations.recordTables(needs.tablesRead(), needs.tablesWritten());
     }
     refuse(needs, grants);
     if (Caller.current().runsAgain()
         && needs.runsCode()
         && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
-      throw Errors.of("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
+      throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
     }
     return plan;
   }
 
   /** Checks a plan just after its analysis. */
-  public static void afterAnalysis(LogicalPlan plan, SparkSession session) {
+  public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.current();
     if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
       checkSetting(set.kv().get()._1(), grants, Caller.current());
     }
-    if (grants.checksPlansOf(Caller.current())) {
+    if (grants.isCheckedFor(Caller.current())) {
       RequiredRights needs = new RequiredRights(session, grants);
       needs.add(plan, Caller.current());
       refuse(needs, grants);
@@ -101,7 +102,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   private static void refuse(RequiredRights needs, Grants grants) {
     Caller caller = Caller.current();
-    if (grants.checksPlansOf(caller)) {
+    if (grants.isCheckedFor(caller)) {
       refuseOwnPlan(needs.missing(), grants, caller);
     }
   }
@@ -139,7 +140,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
               + " may not set "
               + key
               + ". An administrator can set it for the Spark server.";
-      throw Errors.of(ERROR_CLASS, SQL_STATE, message);
+      throw Errors.raise(ERROR_CLASS, SQL_STATE, message);
     }
   }
 
@@ -149,7 +150,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   public static boolean closeIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
-    if (!grants.checksPlansOf(caller) || (caller.isAdmin() && !caller.isReader())) {
+    if (!grants.isCheckedFor(caller) || (caller.isAdmin() && !caller.isReader())) {
       return false;
     }
     List<RequiredRight> missing = new ArrayList<>(needs(request, caller));
@@ -192,7 +193,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
       return Optional.of(new RequiredRight(caller, Right.CODE, Securable.ALL_CODE));
     }
     if (name.startsWith("forward_to_fs") && name.getNameCount() > 1) {
-      // Spark copies such an upload to this path in its file system.
+      // Spark copies an upload named forward_to_fs/PATH to /PATH, so the caller needs the PATH
+      // right there.
       Path target = Path.of("/").resolve(name.subpath(1, name.getNameCount()));
       return Optional.of(new RequiredRight(caller, Right.PATH, Securable.path(target.toString())));
     }
@@ -202,7 +204,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     Operations.recordMissingRights(missing);
-    return Errors.of(ERROR_CLASS, SQL_STATE, message(missing, caller));
+    return Errors.raise(ERROR_CLASS, SQL_STATE, message(missing, caller));
   }
 
   static String message(List<RequiredRight> missing, Caller caller) {

@@ -142,7 +142,8 @@ final class SessionCalls {
     try {
       plan = ClientPlans.decompress(sent);
     } catch (IOException unreadable) {
-      // Skip the plan. If it creates an object, that object is later reported as not restorable.
+      // Skip a plan that cannot be decompressed. Any view or function that it creates is later
+      // reported as not restorable.
       return;
     }
     if (plan.hasRoot()) {
@@ -185,14 +186,17 @@ final class SessionCalls {
     }
   }
 
-  /** Returns the name that Spark gives to the view of a DataFrame. */
+  /**
+   * Removes the backquotes from a view's name, as Spark does when it registers a DataFrame as a
+   * view.
+   */
   private String unquoted(String name) {
     try {
       return name.contains("`")
           ? holder.session().sessionState().sqlParser().parseTableIdentifier(name).table()
           : name;
     } catch (Exception unreadable) {
-      // Spark will report the syntax error to the client.
+      // Keep a name that cannot be parsed. Spark reports the syntax error when it runs the request.
       return name;
     }
   }
@@ -220,14 +224,15 @@ final class SessionCalls {
           || plan instanceof AddFilesCommand
           || plan instanceof AddArchivesCommand) {
         noteAddedFiles();
-      } else if (SparkClasses.runsOtherStatements(plan.nodeName())) {
+      } else if (SparkClasses.isScriptOrExecuteImmediate(plan.nodeName())) {
         GLOBAL_VIEW.matcher(sql).results().forEach(view -> globalViews.add(view.group(1)));
         if (ADDS_FILES.matcher(sql).find()) {
           noteAddedFiles();
         }
       }
     } catch (Exception unreadable) {
-      // Spark will report the syntax error to the client.
+      // Ignore SQL that cannot be parsed. Spark reports the syntax error when it runs the
+      // statement.
     }
   }
 
@@ -244,7 +249,10 @@ final class SessionCalls {
     noted.put(kind + " " + name.toLowerCase(Locale.ROOT), call);
   }
 
-  /** Removes and returns the request that has created the object; null if there was none. */
+  /**
+   * Removes and returns the recorded request that created the view or function; null if none was
+   * recorded.
+   */
   RecordedCall take(String kind, String name) {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
@@ -281,7 +289,7 @@ final class SessionCalls {
       PrivateMembers.registerFunction(planner, command.getRegisterFunction());
     } else if (command.hasRegisterTableFunction()) {
       UserDefinedPythonTableFunction function =
-          PrivateMembers.tableFunction(planner, command.getRegisterTableFunction());
+          PrivateMembers.toPythonTableFunction(planner, command.getRegisterTableFunction());
       String name = command.getRegisterTableFunction().getFunctionName();
       session.udtf().registerPython(name, function);
     } else {

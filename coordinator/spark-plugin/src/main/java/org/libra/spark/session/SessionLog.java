@@ -21,7 +21,7 @@ import org.libra.spark.protocol.Json;
  * used, even if they were replaced later.
  */
 final class SessionLog {
-  /** The kind of an entry that names an object that cannot be restored on another server. */
+  /** The kind of the log entries that mark an object as not restorable on another server. */
   static final String LOST = "lost";
 
   /** Kinds of session state that can affect any request, even one that does not mention them. */
@@ -71,7 +71,7 @@ final class SessionLog {
     return entries;
   }
 
-  /** Returns the number of the last change. */
+  /** Returns the sequence number of the session's latest change. */
   long last() {
     return last;
   }
@@ -83,8 +83,8 @@ final class SessionLog {
   }
 
   /**
-   * Records that an object cannot be restored on another server. A null {@code why} clears that
-   * record.
+   * Records why an object cannot be restored on another server. If {@code why} is null, marks the
+   * object as restorable again.
    */
   void setLoss(String what, String why) {
     String value = why == null ? "" : Json.write(why);
@@ -116,8 +116,9 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether the superseded {@code entry} must be kept, because one of {@code calls} or its
-   * replacement {@code later} depends on it.
+   * Returns whether the log must keep {@code entry} although {@code later} has replaced it. It must
+   * if {@code later}, or one of the recorded {@code calls} before {@code later}, depends on the
+   * entry.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -125,8 +126,9 @@ final class SessionLog {
   }
 
   /**
-   * Drops each tombstone whose object no earlier entry creates. Tombstones of settings, schema and
-   * path stay, because a new session may start with values for them.
+   * Drops removal entries that have no effect, because no earlier entry creates their object.
+   * Removals of settings, the schema and the path are kept, because a new session may start with
+   * values for these.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();
@@ -141,8 +143,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a recorded request may depend on an object. The test is conservative: a request
-   * that mentions any other object may depend on this one indirectly.
+   * Returns whether a recorded request may depend on an object. To be safe, a request that mentions
+   * any other object counts as an indirect dependency too.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

@@ -66,8 +66,8 @@ final class SessionObjects {
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
-     * Returns the fingerprint with which {@link #compare} checks a restored object; null if no
-     * check is needed.
+     * Returns the fingerprint of this view or class-based function, which verifies it after a
+     * restore. Returns null for other objects.
      */
     Fingerprint fingerprint() {
       if (identity instanceof TemporaryViewRelation view) {
@@ -107,7 +107,7 @@ final class SessionObjects {
     List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
     schema.addAll(Arrays.asList(catalogs().currentNamespace()));
     found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));
-    List<List<?>> path = SessionPath.of(catalogs());
+    List<List<?>> path = SessionPath.get(catalogs());
     if (path != null) {
       found.put(List.of("path", ""), new Found(path, () -> Json.write(path)));
     }
@@ -127,8 +127,8 @@ final class SessionObjects {
             TableFunctionRegistry$.MODULE$.builtin())
         .forEach(
             (name, function) -> {
-              // Spark allows a function and a table function with the same name. The log keeps the
-              // function, and reports the table function as lost.
+              // A function and a table function can share a name, but the session log holds only
+              // one of them. Keep the function, and report the table function as not restorable.
               if (found.putIfAbsent(
                       List.of("function", name), new Found(function, () -> describe(function)))
                   != null) {
@@ -145,8 +145,8 @@ final class SessionObjects {
   }
 
   /**
-   * Returns the temporary functions. Spark's own list lacks those that have the name of a built-in
-   * function.
+   * Returns the session's temporary functions by name. Unlike Spark's own listing, this includes
+   * functions that shadow a built-in function.
    */
   private static Map<String, ExpressionInfo> functions(
       FunctionRegistryBase<?> all, FunctionRegistryBase<?> builtIn) {
@@ -179,8 +179,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // Older plug-ins did not keep the previous definition of a view that was redefined in terms of
-    // itself. The replay would wrongly read a table of that name.
+    // Reject a view without a fingerprint that reads a table of its own name. An older plug-in
+    // recorded it, and may have lost the earlier view that the name really meant.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -303,8 +303,8 @@ final class SessionObjects {
   }
 
   private void register(String name, String definition) {
-    // Spark stores a function's text in parts, each prefixed with a three-digit number. Here there
-    // is only part 000.
+    // Spark stores a SQL function's text in chunks, each prefixed with a three-digit index. Store
+    // the whole definition as chunk 000.
     FunctionResource text = new FunctionResource(FileResource$.MODULE$, "000" + definition);
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new FunctionIdentifier(name));
@@ -321,7 +321,7 @@ final class SessionObjects {
   }
 
   private Map<String, VariableDefinition> variables() {
-    return PrivateMembers.variables(catalogs().tempVariableManager());
+    return PrivateMembers.tempVariables(catalogs().tempVariableManager());
   }
 
   /** Returns a variable's definition as JSON. */

@@ -118,7 +118,7 @@ final class SessionSecrets {
     FileSystem files = folder.files(keys);
     FileStatus[] known = files.exists(keys) ? files.listStatus(keys) : new FileStatus[0];
     for (FileStatus file : known) {
-      // A shorter file is still being written by another server.
+      // Use only a complete key file. Another server may still be writing a shorter one.
       if (file.getLen() == KEY_BYTES) {
         return file.getPath().getName();
       }

@@ -68,7 +68,10 @@ final class SessionState {
     return uploads;
   }
 
-  /** Like {@link #restore}, but a repeated call only returns the answer of the first one. */
+  /**
+   * Restores the session on the first call, and returns the objects that could not be restored.
+   * Later calls only return the same result.
+   */
   synchronized List<NotRestored> restoreOnce(SessionMessages.Open request) {
     if (notRestored == null) {
       notRestored = restore(request);
@@ -101,8 +104,8 @@ final class SessionState {
     // The error of each object that could not be restored, by kind and name.
     Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
-      // When Spark clones a session, it copies its views and functions. Do not replay those: a view
-      // that is defined in terms of itself would be applied twice.
+      // A cloned session already has the views and functions, so skip them. Replaying a view that
+      // builds on its earlier definition would apply it twice.
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
@@ -124,8 +127,8 @@ final class SessionState {
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
           if (canBeCall(object.get(0))) {
-            // Record the object as removed, so that the next failover does not report the error
-            // again.
+            // Log the object that failed to restore as removed, so that the next failover does not
+            // report the same error again.
             log.add(object.get(0), object.get(1), "", null);
           }
         });
@@ -158,7 +161,8 @@ final class SessionState {
     } catch (Exception error) {
       errors.put(key(entry), error);
       if (canBeCall(entry.kind())) {
-        // Drop the object, so that users get an error instead of an outdated or wrong definition.
+        // Drop the object that failed to restore, so that users get an error instead of an outdated
+        // or wrong definition.
         objects.drop(entry.kind(), entry.name());
       }
     }
@@ -166,8 +170,8 @@ final class SessionState {
 
   private void repeat(SessionLog.Entry entry) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
-    // Drop the previous object of this name first. It was restored only because other objects
-    // depend on it.
+    // Drop any earlier object of this name before the replay, if the replay cannot read it.
+    // The earlier object was restored only for the objects that depend on it.
     if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }

@@ -21,13 +21,14 @@ import scala.Option;
  * Tracks the state of this server's sessions, so that Libra can keep a copy. When a server is lost,
  * Libra restores its sessions on another one.
  *
- * <p>Only the sessions that Libra has opened with {@link #open} are tracked.
+ * <p>Only the sessions that Libra has opened with {@link #restoreAndTrack} are tracked.
  */
 public final class SessionStates {
   private static final Logger LOG = LoggerFactory.getLogger(SessionStates.class);
 
   /**
-   * The state of each tracked session. {@link #open} removes the sessions that Spark has closed.
+   * The state of each tracked session. {@link #restoreAndTrack} removes the sessions that Spark has
+   * closed.
    */
   private static final Map<SessionHolder, SessionState> STATES = new ConcurrentHashMap<>();
 
@@ -64,7 +65,7 @@ public final class SessionStates {
    * @return a JSON list of the objects that could not be restored. An empty text means that there
    *     is no such session. JSON's null means that the session's state cannot be recorded
    */
-  public static String open(SessionMessages.Open request) {
+  public static String restoreAndTrack(SessionMessages.Open request) {
     SessionHolder holder = holder(request.user(), request.session());
     if (holder == null) {
       return "";
@@ -126,7 +127,7 @@ public final class SessionStates {
       state = state(request.getUserContext().getUserId(), request.getSessionId());
     } else if (message instanceof ReleaseSessionRequest request) {
       SessionState ended = state(request.getUserContext().getUserId(), request.getSessionId());
-      // A session that moves to another server keeps its uploads.
+      // Delete the uploads of a released session, unless the session is moving to another server.
       if (ended != null && !HANDED_OVER.containsKey(ended)) {
         ended.end();
       }

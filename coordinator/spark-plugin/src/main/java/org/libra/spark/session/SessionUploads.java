@@ -131,7 +131,10 @@ final class SessionUploads {
     return uploads;
   }
 
-  /** Returns the data of an upload, as Spark keeps it. */
+  /**
+   * Opens an uploaded artifact. Uploaded DataFrame rows come from Spark's block manager, and all
+   * other artifacts from the session's artifact folder.
+   */
   private InputStream open(String name) throws IOException {
     ArtifactManager artifacts = holder.artifactManager();
     if (!name.startsWith(ROWS)) {

@@ -56,10 +56,13 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class ViewFingerprint {
 
-  /** Fields that hold ids from a counter, which differ between processes. */
+  /** The names of plan fields that hold auto-incremented ids. These ids differ between JVMs. */
   private static final Set<String> COUNTERS = Set.of("id", "cteId", "loopId");
 
-  /** Fields that depend on the server or the time, and do not change rows. */
+  /**
+   * The names of plan fields that the fingerprint ignores. Their values depend on the server or the
+   * time, and do not affect the view's rows.
+   */
   private static final Set<String> IGNORED =
       Set.of(
           "numSlices",
@@ -172,7 +175,7 @@ final class ViewFingerprint {
   private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
     add(plan.nodeName());
     for (LogicalPlan child : CollectionConverters.asJava(plan.children())) {
-      addPlan(child, !SparkClasses.NODES_WITH_EXPLICIT_COLUMNS.contains(plan.nodeName()));
+      addPlan(child, !SparkClasses.NODES_THAT_NAME_INPUT_COLUMNS.contains(plan.nodeName()));
     }
     String table = tableName(plan);
     if (table != null) {
@@ -223,8 +226,8 @@ final class ViewFingerprint {
   }
 
   /**
-   * Adds the rows that are part of the plan. Spark computes some rows while it resolves a
-   * DataFrame, for example for {@code tail}.
+   * Adds the rows of a LocalRelation to the hash. These rows can be query results, because Spark
+   * evaluates calls such as {@code tail} while it resolves a DataFrame.
    */
   private void addRows(LocalRelation local) {
     UnsafeProjection toBytes = null;
@@ -300,7 +303,7 @@ final class ViewFingerprint {
   }
 
   private static boolean isPartOfPlans(Product node) {
-    return node instanceof Expression || SparkClasses.isStatelessPlanClass(node.getClass());
+    return node instanceof Expression || SparkClasses.isHashablePlanClass(node.getClass());
   }
 
   private void addSorted(scala.collection.Iterable<?> values) {

@@ -35,12 +35,13 @@ public final class FileSystemLock {
   private static final long DEAD_AFTER_NANOS = TimeUnit.SECONDS.toNanos(20);
   private static final long FIRST_PAUSE_MS = 5;
   private static final long LONGEST_PAUSE_MS = 200;
-  // These file names must not change, because plug-ins of other releases read them.
+  // The file name prefix of a lock ticket. Do not change this or the name parts below: other
+  // releases of the plug-in read the same files.
   private static final String TICKET = "turn-";
 
   /**
-   * The prefix of a ticket that has no number yet. Others wait for it, because it may get a lower
-   * number than theirs.
+   * The file name prefix of a lock ticket that is still choosing its number. Other contenders wait
+   * for this ticket, because its number may turn out lower than theirs.
    */
   private static final String CHOOSING = "turn-choosing-";
 
@@ -110,8 +111,8 @@ public final class FileSystemLock {
     Folders.createEmptyFile(fs, numbered);
     ticket = numbered;
     if (!fs.delete(choosing, false)) {
-      // Another server has deleted the "choosing" file as expired, and may already hold the lock
-      // with a higher number. So this ticket is not valid.
+      // Another server has deleted this ticket's "choosing" file as expired, and may already hold
+      // the lock. So the ticket is invalid.
       throw lost();
     }
   }
@@ -119,8 +120,8 @@ public final class FileSystemLock {
   private void await() throws IOException, InterruptedException {
     Map<Path, Observed> observed = new HashMap<>();
     long pauseMs = FIRST_PAUSE_MS;
-    // Check twice, because a listing is not atomic. It can miss both names of a ticket that is just
-    // getting its number.
+    // List the tickets twice, because a listing is not atomic. One listing can miss a ticket while
+    // its "choosing" file is replaced by its numbered file.
     while (hasOthersBefore(observed) || hasOthersBefore(observed)) {
       Thread.sleep(pauseMs);
       pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
@@ -175,14 +176,17 @@ public final class FileSystemLock {
         .toList();
   }
 
-  /** Returns the operation that has this ticket; empty if it is not known. */
+  /** Extracts the operation id from a ticket's file name; empty if the name has none. */
   private static String operation(String ticket) {
     int kind = Math.max(ticket.indexOf(EXCLUSIVE), ticket.indexOf(SHARED));
     int end = ticket.indexOf(OPERATION_END, kind);
     return end < 0 ? "" : ticket.substring(kind + SHARED.length(), end);
   }
 
-  /** Returns whether a file is a ticket that this server has to wait for. */
+  /**
+   * Returns whether the named file is a conflicting ticket that is ahead of this lock's ticket in
+   * the queue.
+   */
   private boolean isBefore(String other) {
     String own = ticket.getName();
     boolean conflicts = other.startsWith(TICKET) && (isExclusive || other.contains(EXCLUSIVE));

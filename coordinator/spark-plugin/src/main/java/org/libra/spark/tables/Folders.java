@@ -26,8 +26,8 @@ public final class Folders {
   }
 
   /**
-   * Creates an empty file and its folder. It tries again, because another writer may remove the
-   * empty folder.
+   * Creates an empty file and its parent folder. Retries on failure, because another writer may
+   * delete the folder while it is empty.
    */
   static void createEmptyFile(FileSystem fs, Path file) throws IOException {
     for (int attempt = 1; ; attempt++) {
@@ -50,7 +50,8 @@ public final class Folders {
         // check for emptiness.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
       } else if (list(fs, folder).length == 0) {
-        // Check first, because file systems throw different errors for a folder that is not empty.
+        // The folder was listed first, because file systems throw different exceptions when asked
+        // to delete a non-empty folder.
         fs.delete(folder, false);
       }
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {

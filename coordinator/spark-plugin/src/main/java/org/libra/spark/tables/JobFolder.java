@@ -19,7 +19,7 @@ public final class JobFolder {
   /** The name of the folder in a table that contains the folders of all jobs. */
   public static final String TEMPORARY_FOLDER = "_temporary";
 
-  /** Hadoop creates this file at the end of a commit. */
+  /** The name of the marker file that Hadoop creates at the end of a commit. */
   static final String SUCCESS = "_SUCCESS";
 
   /**
@@ -35,7 +35,7 @@ public final class JobFolder {
   private static final Pattern UNFINISHED =
       Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
 
-  /** Spark puts the id of the job into the name of each file. */
+  /** Matches the job id, a UUID that Spark puts into the name of each output file. */
   private static final Pattern JOB_ID =
       Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
 
@@ -85,8 +85,9 @@ public final class JobFolder {
   }
 
   /**
-   * Creates the partition folders into which this job will move files. Otherwise two jobs could
-   * each move a whole folder to the same name, and the second would end up inside the first.
+   * Creates the table's partition folders before the commit moves files into them. Otherwise two
+   * jobs could both rename a folder to the same new partition, and one folder would end up nested
+   * in the other.
    */
   public void createPartitions() throws IOException {
     Path table = path.getParent().getParent();
@@ -99,8 +100,8 @@ public final class JobFolder {
   }
 
   /**
-   * Creates the subfolders of {@code from} in {@code to}. Returns false if {@code from} contains a
-   * file, which means that there are no further partitions.
+   * Recreates the folder tree of {@code from} under {@code to}, without files. Returns false on
+   * finding a file directly in {@code from}, because {@code from} then has no partition folders.
    */
   private boolean copyFolders(Path from, Path to) throws IOException {
     for (FileStatus entry : fs.listStatus(from)) {
@@ -122,7 +123,7 @@ public final class JobFolder {
     Path all = path.getParent();
     long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
     for (FileStatus other : Folders.list(fs, all)) {
-      // Some object stores give 0 as the time of each folder.
+      // Skip folders with modification time 0: some object stores report 0 for every folder.
       if (other.getModificationTime() > 0 && other.getModificationTime() < oldest) {
         fs.delete(other.getPath(), true);
       }
@@ -136,10 +137,11 @@ public final class JobFolder {
    *
    * @param table the table's folder. It is kept even if it lies inside {@code folder}
    */
-  public static void clear(FileSystem fs, Path folder, Path table) throws IOException {
+  public static void deleteCommittedFiles(FileSystem fs, Path folder, Path table)
+      throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {
       if (Folders.contains(entry.getPath(), table)) {
-        clear(fs, entry.getPath(), table);
+        deleteCommittedFiles(fs, entry.getPath(), table);
       } else if (!isUnfinished(entry)) {
         fs.delete(entry.getPath(), true);
       }
@@ -158,8 +160,8 @@ public final class JobFolder {
   }
 
   /**
-   * Returns whether the folder exists only because of jobs that have not ended, such as those of a
-   * killed server.
+   * Returns whether the folder holds only the leftovers of unfinished write jobs, such as the jobs
+   * of a killed server.
    */
   static boolean hasOnlyUnfinishedJobs(FileSystem fs, Path folder) throws IOException {
     Set<String> jobs = new HashSet<>();
@@ -172,13 +174,14 @@ public final class JobFolder {
         jobs.add(String.valueOf(folderNumber(name.substring(STAGING.length()))));
       }
     }
-    // _temporary/0 belongs to a Spark without the plug-in. Its job may still be running.
+    // Never treat _temporary/0 as a leftover: a Spark without the plug-in writes there, and its job
+    // may still be running.
     return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
 
   /**
-   * Returns whether all files in the folder come from these jobs. A job that was killed during its
-   * commit has already moved some files there.
+   * Returns whether the given jobs wrote all data files in the folder. A job that was killed during
+   * its commit can leave data files behind.
    */
   private static boolean hasOnlyFilesOf(Set<String> jobs, FileSystem fs, Path folder)
       throws IOException {

@@ -68,7 +68,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   private final SparkSession session;
   private final LogicalPlan plan;
 
-  /** The names of the locks that the statement needs; true for exclusive ones. */
+  /** The locks that the statement needs. Each lock's name maps to true if the lock is exclusive. */
   private final SortedMap<String, Boolean> needed = new TreeMap<>();
 
   /**
@@ -139,8 +139,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the names of the locks in the order in which they are taken. An exclusive lock has the
-   * value true.
+   * Returns the locks that the statement needs, in acquisition order. Each lock's name maps to true
+   * if the lock is exclusive.
    */
   SortedMap<String, Boolean> neededLocks() {
     return Collections.unmodifiableSortedMap(needed);
@@ -175,7 +175,7 @@ public final class LockedCommand implements ExternalCommandRunner {
    * Runs an action when the statement has ended, before its locks are released. The action must not
    * fail.
    */
-  public void runAtEnd(Runnable action) {
+  public void runAfterStatement(Runnable action) {
     atEnd.push(action);
   }
 
@@ -187,7 +187,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
   }
 
-  /** Interrupts a thread. Returns null, which removes the thread from {@link #WAITING}. */
+  /**
+   * Interrupts a thread that waits for a lock. Always returns null, so that {@code
+   * computeIfPresent} removes the thread from {@link #WAITING}.
+   */
   private static String interrupt(Thread thread) {
     thread.interrupt();
     return null;
@@ -231,7 +234,8 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
     removeFilesOfDeadWriters(conf);
     checkLocks();
-    runAtEnd(() -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
+    runAfterStatement(
+        () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
     TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
   }
 
@@ -278,8 +282,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Creates the version marker of a managed table, or removes that of a dropped table. External
-   * tables get none, because the plug-in must not write next to their folders.
+   * Creates the version marker of a managed table, or deletes the marker if the table was dropped.
+   * External tables get no marker, because the plug-in must not write next to their folders.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
@@ -315,24 +319,24 @@ public final class LockedCommand implements ExternalCommandRunner {
    * is cancelled.
    */
   private void take(String name, boolean isExclusive) {
-    TableLocks.Handle handle = TABLES.handle(name, isExclusive);
+    TableLocks.Handle handle = TABLES.newHandle(name, isExclusive);
     await(
         () -> {
           handle.takeUnlessInterrupted();
-          runAtEnd(handle::release);
+          runAfterStatement(handle::release);
           if (TableSettings.sharesCatalog()) {
             Path folder = lockFolder(name);
             FileSystem fs = folder.getFileSystem(session.sessionState().newHadoopConf());
             FileSystemLock lock = FileSystemLock.take(name, fs, folder, isExclusive);
-            runAtEnd(lock::release);
+            runAfterStatement(lock::release);
             held.add(lock);
           }
         });
   }
 
   /**
-   * Returns the folder of a lock. It is in the folder of the default schema, which all servers
-   * know.
+   * Returns the folder for a lock's ticket files. It lies under the default schema's folder,
+   * because all servers know that location.
    */
   private Path lockFolder(String lock) {
     Path schema = new Path(catalog().getDatabaseMetadata("default").locationUri());

@@ -33,14 +33,14 @@ import scala.Option;
  */
 public final class RefreshFileLists extends Rule<LogicalPlan> {
   /**
-   * The table version or the request for which each file list was made. The keys are weak, and are
-   * compared by identity.
+   * Maps each file list to the table version or request id for which the list is valid. The keys
+   * are weak, and are compared by identity.
    */
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
-   * The table's version when each file list was first made. A refresh updates the files but not the
-   * plan's columns, so this version tells whether the columns are current.
+   * The table version at which each file list was created. While the table still has that version,
+   * the columns in the plan are up to date.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
@@ -52,23 +52,27 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     this.afterAnalysis = afterAnalysis;
   }
 
-  /** Returns the rule that records new file lists. */
+  /**
+   * Returns the rule to run after analysis. It records the table version or request for which each
+   * new file list is valid.
+   */
   public static RefreshFileLists afterAnalysis(SparkSession session) {
     return new RefreshFileLists(session, true);
   }
 
-  /** Returns the rule that refreshes old file lists. */
+  /** Returns the rule to run before execution. It refreshes stale file lists. */
   public static RefreshFileLists beforeExecution(SparkSession session) {
     return new RefreshFileLists(session, false);
   }
 
-  /** Returns the list of files that a node of a plan reads; null if it has none. */
+  /** Returns the FileIndex that a plan node reads; null if the node reads no files. */
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
       return files.location();
     }
-    // Spark uses this kind of node for formats that are not in spark.sql.sources.useV1SourceList.
+    // Spark reads a file format through DataSourceV2Relation if spark.sql.sources.useV1SourceList
+    // does not list the format.
     return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files
         ? files.fileIndex()
         : null;
@@ -95,8 +99,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
       return node;
     }
     Version version = TableVersions.of(node, session);
-    // Tag the list with the version only if that version predates this operation. Otherwise a write
-    // may have ended during the listing, and the list may lack its files.
+    // Mark the file list as valid for this table version only if the version is older than the
+    // operation. A newer version may come from a write that the listing has missed.
     if (version != null && version.isOlderThan(DriverContext.operationStart())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
@@ -114,16 +118,17 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     }
     Path folder = TableVersions.folder(node);
     if (folder != null && isRefreshTable()) {
-      // Spark would refresh only this session. A new version makes all sessions on all servers list
-      // the files again.
+      // Spark's REFRESH TABLE affects only this session. Give the table a new version, so that all
+      // sessions on all servers list its files again.
       TableVersions.runAndBumpVersions(
           Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
     }
     Version version = TableVersions.of(node, session);
     String wanted = version == null ? request() : version.name();
-    // Other statements of the session may use the same list.
+    // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      // An empty id cannot distinguish two requests, so the list is then always refreshed.
+      // Skip the refresh if the list was made for this version or request. An empty id identifies
+      // neither, so it never matches.
       if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
         return node;
       }
@@ -138,8 +143,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the cache key for file lists without a table version: the request id and a write
-   * counter, so that a script sees its own writes. Empty if there is no request id.
+   * Returns a stand-in for a missing table version. It changes with each request and each write, so
+   * that a SQL script sees its own writes. It is empty if there is no request id.
    */
   private static String request() {
     String id = DriverContext.requestId();
@@ -166,8 +171,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     try {
       return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
     } catch (IOException error) {
-      // Assume that the folder exists: the FileIndex may have other credentials than this check. A
-      // real problem surfaces in the listing.
+      // Assume that the folder exists, because this check may lack credentials that the FileIndex
+      // has. If the folder is really unreadable, the listing fails later.
       return false;
     }
   }
@@ -181,8 +186,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Replaces the file list of a folder that a stream has written. Such a list comes from the
-   * stream's log, and ignores {@code refresh}.
+   * Returns the relation with a new file list, for the output folder of a streaming query. Spark's
+   * MetadataLogFileIndex ignores {@code refresh}, so it must be replaced.
    */
   private static LogicalPlan withNewLog(
       LogicalRelation table, HadoopFsRelation files, String operation) {

@@ -57,8 +57,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
       new MapMaker().weakKeys().makeMap();
 
   /**
-   * The source fingerprints of each plan that a batch program has cached, taken at its cache()
-   * call. The key is the canonicalized plan.
+   * Maps each canonicalized plan that a batch program has cached to the fingerprints that its
+   * source files had when {@code cache()} was called.
    */
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = BoundedMaps.withMaxSize(100);
 
@@ -89,16 +89,19 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // Take the fingerprints at the cache() call. A batch program may fill the entry later through
-    // an already planned DataFrame, which bypasses this rule.
-    if (DriverContext.requestId().isEmpty() && !isRebuilding() && CallStack.isInCacheQuery()) {
+    // In a batch program, fingerprint the source files when cache() is called. The program may
+    // later fill the cache through an already planned DataFrame, and this rule would not run then.
+    if (DriverContext.requestId().isEmpty()
+        && !isRebuilding()
+        && CallStack.isAddingQueryToCache()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
     }
     if (cache.isEmpty() || isRebuilding() || outdated(plan, cache).isEmpty()) {
       return plan;
     }
     synchronized (REBUILD) {
-      // Look again, because another statement may have replaced the entries meanwhile.
+      // Find the stale entries again under the lock, because another statement may have just
+      // replaced them.
       List<Entry> entries = outdated(plan, cache);
       // Cache entries can depend on each other. So remove them all first, and add them back
       // smallest plan first.

@@ -11,7 +11,7 @@ import org.libra.spark.usage.Operations;
 
 /** The read-write locks of this server, by name. An unused lock takes no memory. */
 public final class TableLocks {
-  /** A lock, and the operations that have it. */
+  /** A read-write lock, and the ids of the operations that hold it. */
   private static final class Table {
     private final ReentrantReadWriteLock lock = new ReentrantReadWriteLock(true);
     private final Set<String> holders = ConcurrentHashMap.newKeySet();
@@ -22,7 +22,7 @@ public final class TableLocks {
   /**
    * Returns a handle for taking the named lock, exclusively or shared. The lock is not taken yet.
    */
-  public Handle handle(String name, boolean exclusive) {
+  public Handle newHandle(String name, boolean exclusive) {
     return new Handle(name, tables.computeIfAbsent(name, it -> new Table()), exclusive);
   }
 

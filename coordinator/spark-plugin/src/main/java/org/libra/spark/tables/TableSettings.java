@@ -11,8 +11,8 @@ import scala.Tuple2;
  */
 public final class TableSettings {
   /**
-   * The setting for the number of tables whose file lists a session caches. With 0, each statement
-   * sees what others have written.
+   * The setting for the size of a session's table relation cache, which holds file lists. Size 0
+   * disables the cache, so each statement lists the files again.
    */
   private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
 
@@ -87,7 +87,7 @@ public final class TableSettings {
   }
 
   private static void replaceDefault(SparkConf conf, String key, String protocol) {
-    if (!conf.contains(key) || IgnoredSettings.isSparksDefault(key, conf.get(key))) {
+    if (!conf.contains(key) || IgnoreDefaultCommitProtocol.isSparksDefault(key, conf.get(key))) {
       conf.set(key, protocol);
     }
   }

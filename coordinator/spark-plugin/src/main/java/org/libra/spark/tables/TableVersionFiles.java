@@ -48,8 +48,8 @@ final class TableVersionFiles {
   }
 
   /**
-   * Returns the version markers of this folder and of its ancestors, where they exist. Ancestors
-   * matter because the folder may be a partition of a table.
+   * Returns the version markers of every versioned table at or above this folder. Parent folders
+   * are searched because the folder may be a partition.
    */
   static List<TableVersionFiles> around(Path folder, Configuration conf) throws IOException {
     List<TableVersionFiles> all = new ArrayList<>();
@@ -101,8 +101,8 @@ final class TableVersionFiles {
   }
 
   /**
-   * Creates a marker file which says that files are about to change. The caller must delete the
-   * returned file after the change.
+   * Creates a marker file that tells readers that the table's files are changing. The caller must
+   * delete the returned marker after the change.
    */
   Path noteChange() throws IOException {
     return create(CHANGING);
@@ -110,8 +110,8 @@ final class TableVersionFiles {
 
   /** Gives the table a new version, because its files have changed. */
   void newVersion() throws IOException {
-    // List first, and delete only these versions. Versions that appear later belong to other
-    // writers.
+    // List the old version markers before creating the new one, and delete only those. Markers that
+    // appear later belong to concurrent writers.
     FileStatus[] older = files();
     create(VERSION);
     deleteVersions(older);

@@ -56,7 +56,7 @@ public final class TableVersions {
 
   private TableVersions() {}
 
-  /** Returns a counter of this server's finished writes, to tables with or without a version. */
+  /** Returns the number of writes that this server has finished, on any table. */
   static long changes() {
     return CHANGES.get();
   }
@@ -100,8 +100,8 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // A folder that a stream has written needs no version, because the stream's log lists its
-    // files.
+    // The output folder of a streaming query needs no version, because the sink's metadata log
+    // lists its files.
     return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1
         ? null
         : list.rootPaths().head();
@@ -110,8 +110,8 @@ public final class TableVersions {
   private static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
       throws AnalysisException {
     SessionCatalog catalog = session.sessionState().catalog();
-    // Ask the catalog and not the plan, because the table may have been replaced since the plan was
-    // made.
+    // Read the partitions from the catalog, because the table may have been replaced since the plan
+    // was made.
     return catalog.getTableMetadata(table).partitionColumnNames().isEmpty()
         || catalog
             .listPartitions(table, Option.empty())

@@ -128,8 +128,8 @@ public final class Operations extends SparkListener {
   }
 
   /**
-   * Changes an operation, and creates it if necessary. An empty id is ignored, because no
-   * coordinator could ask for it.
+   * Applies an update to an operation's record, and creates the record if necessary. Does nothing
+   * for an empty operation id.
    */
   private static synchronized void change(String id, Consumer<Operation> change) {
     if (id.isEmpty()) {
@@ -157,7 +157,7 @@ public final class Operations extends SparkListener {
     return wait;
   }
 
-  /** Notes the tables that the operation of this thread uses. */
+  /** Records the tables that the current thread's operation reads and writes. */
   public static void recordTables(Set<String> reads, Set<String> writes) {
     change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
   }
@@ -169,7 +169,8 @@ public final class Operations extends SparkListener {
       return;
     }
     grantable.forEach(need -> MISSING.put(need, true));
-    // A request without an operation, such as an analysis, gets a random id.
+    // Report the missing rights under a random id if the request has no operation id, as with an
+    // AnalyzePlan request.
     String operation =
         DriverContext.operationId().isEmpty()
             ? UUID.randomUUID().toString()
@@ -206,7 +207,8 @@ public final class Operations extends SparkListener {
    */
   static synchronized OperationsReport changedSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
-    // A cursor from the future must come from another server process. Then report all operations.
+    // Report all operations if the cursor is ahead of this server's counter, because another server
+    // process must have issued that cursor.
     long first = since > changes ? 0 : since;
     List<Operation> changed = new ArrayList<>();
     for (Operation operation = newest;
@@ -340,8 +342,8 @@ public final class Operations extends SparkListener {
     OperationsReport.Operation report(int tasks) {
       runningTasks = tasks;
       if (tasks == 0) {
-        // The scheduler says that no task runs. Forget the tasks whose end events Spark has
-        // dropped.
+        // No task of the operation is running. Clear the list of running tasks, because Spark may
+        // have dropped their end events.
         running.clear();
       }
       Usage usage = new Usage();

@@ -61,7 +61,7 @@ public final class Profiles extends SparkListener {
   /** The plans of each operation, as ids of Spark's SQL executions. */
   private static final Map<String, Set<Long>> PLANS = BoundedMaps.withMaxSize(MAX_KEPT);
 
-  /** The ids of the metrics that each stage has changed. */
+  /** The ids of the metrics that each stage has updated, by stage id. */
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
       BoundedMaps.withMaxSize(MAX_KEPT);
 
@@ -108,7 +108,7 @@ public final class Profiles extends SparkListener {
   }
 
   /** Returns the plans and stages of an operation, as far as Spark still has them. */
-  public static ProfileReport of(String operation, SparkContext context) {
+  public static ProfileReport reportFor(String operation, SparkContext context) {
     List<List<Operator>> plans = new ArrayList<>();
     Set<Integer> stages = new TreeSet<>();
     for (long id : PLANS.getOrDefault(operation, Set.of())) {

@@ -59,7 +59,7 @@ public final class Usage {
   }
 
   /** Returns these totals for the report of a batch. */
-  public BatchMessages.ResourceUsage toBatchTotals() {
+  public BatchMessages.ResourceUsage toResourceUsage() {
     return new BatchMessages.ResourceUsage(
         coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks);
   }

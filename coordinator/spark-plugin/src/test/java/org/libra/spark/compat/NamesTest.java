@@ -85,7 +85,7 @@ class NamesTest {
   @Test
   void sparkHasEachPrivateMember() throws NoSuchMethodException {
     assertEquals(List.of(), PrivateMembers.cachedData(new CacheManager()));
-    assertEquals(Map.of(), PrivateMembers.variables(new TempVariableManager()));
+    assertEquals(Map.of(), PrivateMembers.tempVariables(new TempVariableManager()));
     for (FunctionCase language : FunctionCase.values()) {
       PrivateMembers.registration(language);
     }

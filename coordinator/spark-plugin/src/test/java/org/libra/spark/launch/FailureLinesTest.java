@@ -7,7 +7,8 @@ import org.junit.jupiter.api.Test;
 
 final class FailureLinesTest {
   private static void check(String output, String expected) {
-    assertEquals(expected.lines().toList(), FailureLines.of(output.lines().toList()), output);
+    assertEquals(
+        expected.lines().toList(), FailureLines.extractFrom(output.lines().toList()), output);
   }
 
   @Test
@@ -56,6 +57,6 @@ final class FailureLinesTest {
   void withoutAnExceptionTheLastLinesAreKept() {
     check("26/12/23 01:16:03 INFO x\nno input for 2026-12-01\n", "no input for 2026-12-01\n");
     List<String> many = "line\n".repeat(50).lines().toList();
-    assertEquals(20, FailureLines.of(many).size());
+    assertEquals(20, FailureLines.extractFrom(many).size());
   }
 }

@@ -90,13 +90,13 @@ class ProtocolTest {
             Protocol.STATE_KEY,
             Protocol.OPERATIONS_KEY,
             Protocol.RUNNING_TASKS_KEY,
-            Protocol.PROFILE_KEY,
+            Protocol.PROFILE_KEY_PREFIX,
             Protocol.GRANT_REQUESTS_KEY,
             Protocol.GRANT_ANSWER_KEY,
-            Protocol.OBJECT_INFO_KEY,
+            Protocol.OBJECT_INFO_KEY_PREFIX,
             Protocol.MISSING_RIGHTS_KEY,
             Protocol.OPEN_SESSION_KEY,
-            Protocol.SESSION_CHANGES_KEY);
+            Protocol.SESSION_CHANGES_KEY_PREFIX);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,

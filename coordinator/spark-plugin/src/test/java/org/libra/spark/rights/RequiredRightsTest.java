@@ -153,6 +153,9 @@ class RequiredRightsTest {
   void aStatementReadsAndWritesTheseTables(String sql, String reads, String writes)
       throws Exception {
     RequiredRights rights = rightsOf(sql);
-    assertEquals(reads + " | " + writes, list(rights.reads()) + " | " + list(rights.writes()), sql);
+    assertEquals(
+        reads + " | " + writes,
+        list(rights.tablesRead()) + " | " + list(rights.tablesWritten()),
+        sql);
   }
 }

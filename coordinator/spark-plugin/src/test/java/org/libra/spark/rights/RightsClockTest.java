@@ -82,7 +82,7 @@ class RightsClockTest {
     LogicalPlan plan = session.sql(QUERY).queryExecution().analyzed();
     RightsCheck check = new RightsCheck(session);
     for (int i = 0; i < WARM_UP; i++) {
-      RightsCheck.afterAnalysis(plan, session);
+      RightsCheck.checkAnalyzedPlan(plan, session);
       check.apply(plan);
       RightsCheck.closeIfDenied(null, request, Caller.current());
     }
@@ -129,7 +129,7 @@ class RightsClockTest {
     extensions.injectCheckRule(
         session ->
             plan -> {
-              timed(() -> RightsCheck.afterAnalysis(plan, (SparkSession) session));
+              timed(() -> RightsCheck.checkAnalyzedPlan(plan, (SparkSession) session));
               return BoxedUnit.UNIT;
             });
     extensions.injectPlanNormalizationRule(session -> new TimedCheck((SparkSession) session));

@@ -69,7 +69,7 @@ class SessionStatesTest {
   }
 
   private static String sendOpen(JsonNode request) throws IOException {
-    return SessionStates.open(Json.read(request.toString(), SessionMessages.Open.class));
+    return SessionStates.restoreAndTrack(Json.read(request.toString(), SessionMessages.Open.class));
   }
 
   private static SparkSession session(String id) {

@@ -85,7 +85,7 @@ class JobFolderTest {
     fs.create(path("part-0.parquet")).close();
     fs.create(path("day=1/part-0.parquet")).close();
     Path folder = fs.makeQualified(new Path(table.toString()));
-    JobFolder.clear(fs, folder, folder);
+    JobFolder.deleteCommittedFiles(fs, folder, folder);
     job.checkNotDeleted();
     assertEquals(1, fs.listStatus(new Path(table.toString())).length);
   }
@@ -95,7 +95,7 @@ class JobFolderTest {
     JobFolder job = new JobFolder(path("orders/_temporary/1"), conf);
     job.create();
     fs.create(path("part-0.parquet")).close();
-    JobFolder.clear(
+    JobFolder.deleteCommittedFiles(
         fs, fs.makeQualified(new Path(table.toString())), fs.makeQualified(path("orders")));
     job.checkNotDeleted();
     assertFalse(fs.exists(path("part-0.parquet")));

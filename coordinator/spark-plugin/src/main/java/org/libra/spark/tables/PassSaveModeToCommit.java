@@ -19,7 +19,7 @@ import scala.collection.immutable.Map;
  * time. So two concurrent writes into a new folder would both add their files, whatever their mode.
  * The commit applies the mode again, under its lock.
  */
-public final class SaveModeAtCommit extends Rule<LogicalPlan> {
+public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   /**
    * The write option that carries the mode. It is in lower case, because Spark sometimes changes
    * the case when it copies options into the job's settings.
@@ -28,24 +28,24 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
 
   private final SparkSession session;
 
-  public SaveModeAtCommit(SparkSession session) {
+  public PassSaveModeToCommit(SparkSession session) {
     this.session = session;
   }
 
   /**
-   * Returns the mode that the commit applies if the folder already has files. A job that replaces
-   * only partitions has the mode {@code Append}.
+   * Returns the save mode to apply at commit if the folder has files. Partition overwrites get
+   * {@code Append}, so that other partitions survive.
    */
-  public static SaveMode of(Configuration job) {
+  public static SaveMode saveModeOf(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
   }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (TableLockRule.commands(plan).isEmpty()) {
+    if (AddTableLocks.commands(plan).isEmpty()) {
       return plan;
     }
-    IgnoredSettings.undo(session);
+    IgnoreDefaultCommitProtocol.undo(session);
     return plan.transformDown(
         new PlanRewrite<>(
             node -> node instanceof InsertIntoHadoopFsRelationCommand it ? withOption(it) : node));
@@ -53,7 +53,7 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
 
   @SuppressWarnings("unchecked")
   private LogicalPlan withOption(InsertIntoHadoopFsRelationCommand write) {
-    if (!TableSettings.commitsWrites() || TableLockRule.isExplained()) {
+    if (!TableSettings.commitsWrites() || AddTableLocks.isExplained()) {
       return write;
     }
     boolean isForPartitions =
@@ -75,8 +75,8 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark would refuse or skip the write, only because of the empty folder that a
-   * killed server has left.
+   * Returns whether the output folder holds only the temporary files of unfinished jobs, and would
+   * make Spark refuse or skip the write.
    */
   private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {
@@ -89,7 +89,7 @@ public final class SaveModeAtCommit extends Rule<LogicalPlan> {
       return !JobFolder.hasCommittedFiles(fs, folder)
           && JobFolder.hasOnlyUnfinishedJobs(fs, folder);
     } catch (IOException error) {
-      // Spark looks at the folder too, and reports the error.
+      // Leave the write unchanged. Spark accesses the same folder, and will report the I/O error.
       return false;
     }
   }

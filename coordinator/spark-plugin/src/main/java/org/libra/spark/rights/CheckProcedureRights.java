@@ -21,7 +21,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Checks the rights for a {@code CALL} statement before analysis. {@link RightsCheck} would be too
  * late, because Spark runs procedures during analysis.
  */
-public final class ProcedureCheck extends Rule<LogicalPlan> {
+public final class CheckProcedureRights extends Rule<LogicalPlan> {
   /**
    * Iceberg procedures that change only the table in their first argument. The table's owner may
    * call them.
@@ -41,7 +41,7 @@ public final class ProcedureCheck extends Rule<LogicalPlan> {
 
   private final SparkSession session;
 
-  public ProcedureCheck(SparkSession session) {
+  public CheckProcedureRights(SparkSession session) {
     this.session = session;
   }
 
@@ -52,7 +52,7 @@ public final class ProcedureCheck extends Rule<LogicalPlan> {
     }
     Grants grants = Grants.current();
     Caller caller = Caller.current();
-    if (grants.checksPlansOf(caller)) {
+    if (grants.isCheckedFor(caller)) {
       List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
       String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
       ObjectNames names = new ObjectNames(session);

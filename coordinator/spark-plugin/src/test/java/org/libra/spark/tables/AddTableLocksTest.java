@@ -14,7 +14,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.common.LocalSpark;
 
 /** Each row is a statement, and the locks that it takes, in their order. */
-class TableLockRuleTest {
+class AddTableLocksTest {
   private static LocalSpark spark;
 
   @BeforeAll
@@ -72,7 +72,7 @@ class TableLockRuleTest {
           MSCK REPAIR TABLE p                                    | shared p
           """)
   void aStatementTakesTheseLocks(String sql, String expected) throws Exception {
-    LogicalPlan plan = new TableLockRule(spark.session()).apply(spark.analyze(sql));
+    LogicalPlan plan = new AddTableLocks(spark.session()).apply(spark.analyze(sql));
     String locks = "-";
     if (plan instanceof ExternalCommandExecutor executor) {
       locks =

@@ -19,12 +19,12 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Spark records an owner too. But a Hive metastore stores the user that runs Spark as the owner
  * of each schema.
  */
-public final class SchemaOwner extends Rule<LogicalPlan> {
+public final class RecordSchemaOwner extends Rule<LogicalPlan> {
   private static final String OWNER = "libra.owner";
 
   private final SparkSession session;
 
-  public SchemaOwner(SparkSession session) {
+  public RecordSchemaOwner(SparkSession session) {
     this.session = session;
   }
 
@@ -51,7 +51,7 @@ public final class SchemaOwner extends Rule<LogicalPlan> {
   }
 
   /** Returns the user who has created a schema; null if that is not known. */
-  static String of(Securable schema, SparkSession session) {
+  static String ownerOf(Securable schema, SparkSession session) {
     List<String> name = schema.name();
     try {
       CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));

@@ -22,13 +22,13 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>{@link RightsCheck} would also refuse Spark's schema inference query, but Spark would hide
  * that refusal behind an unrelated error.
  */
-public final class FileQueryCheck extends Rule<LogicalPlan> {
+public final class CheckFileQueryRights extends Rule<LogicalPlan> {
   /** The file formats for which Spark runs a query to infer the schema. */
   private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
 
   /**
-   * Matches a path without wildcards. {@link RightsCheck} handles paths with wildcards, because
-   * each matching file can have its own grant.
+   * Matches a path without wildcards. Paths with wildcards are left to {@link RightsCheck}, which
+   * checks each matching file.
    */
   private static final Pattern PATH = Pattern.compile("([A-Za-z][A-Za-z0-9+.-]*:)?/[^*?\\[{\\\\]*");
 

@@ -27,12 +27,12 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Filters lists of tables and views, so that users see only those that they may read or change. */
-public final class TableListFilter extends Rule<LogicalPlan> {
+public final class FilterTableLists extends Rule<LogicalPlan> {
   private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
 
   private final SparkSession session;
 
-  public TableListFilter(SparkSession session) {
+  public FilterTableLists(SparkSession session) {
     this.session = session;
   }
 
@@ -58,14 +58,17 @@ public final class TableListFilter extends Rule<LogicalPlan> {
     return plan;
   }
 
-  /** Returns the same schema in a proxy catalog, which lists only the visible tables. */
+  /**
+   * Returns the schema with its catalog wrapped in a proxy. The proxy lists only the tables that
+   * the caller may see.
+   */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();
     if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
       return schema;
     }
     CatalogPlugin visible =
-        ForwardingProxy.of(
+        ForwardingProxy.create(
             catalog,
             (method, arguments, other) -> {
               Object answer = other.run();

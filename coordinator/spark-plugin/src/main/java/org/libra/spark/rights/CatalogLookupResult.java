@@ -26,23 +26,23 @@ import scala.Option;
  * @param owners the users who have created the object and its schema, each as a grant of {@code
  *     OWN}
  */
-public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
+public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   private static final String SPARK_CATALOG = "spark_catalog";
 
-  static CatalogObject of(Securable object, SparkSession session) {
+  static CatalogLookupResult lookUp(Securable object, SparkSession session) {
     if (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE) {
-      return new CatalogObject(true, List.of());
+      return new CatalogLookupResult(true, List.of());
     }
     List<String> name = object.name();
     if (!session.sessionState().catalogManager().isCatalogRegistered(name.get(0))) {
-      return new CatalogObject(false, List.of());
+      return new CatalogLookupResult(false, List.of());
     }
     CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
     boolean isTable = object.kind() == Securable.Kind.TABLE;
     Securable schema = isTable ? object.parent() : object;
     String[] namespace = schema.name().stream().skip(1).toArray(String[]::new);
     if (name.get(0).equals(SPARK_CATALOG) && namespace.length > 1) {
-      return new CatalogObject(false, List.of());
+      return new CatalogLookupResult(false, List.of());
     }
     List<Grants.Grant> owners = new ArrayList<>();
     boolean exists = true;
@@ -57,18 +57,18 @@ public record CatalogObject(boolean exists, List<Grants.Grant> owners) {
       exists = RequiredRights.mayExist(error);
     }
     if (namespace.length > 0) {
-      addOwner(SchemaOwner.of(schema, session), schema, owners);
+      addOwner(RecordSchemaOwner.ownerOf(schema, session), schema, owners);
     }
-    return new CatalogObject(exists, owners);
+    return new CatalogLookupResult(exists, owners);
   }
 
   /**
    * Returns whether the object of a grant exists, and who owns it. Coordinators ask before they
    * apply a grant from the REST API or the CLI.
    */
-  public static GrantMessages.ObjectInfo describe(GrantMessages.Grant grant) {
+  public static GrantMessages.ObjectInfo lookUpObjectOf(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();
-    return session.withActive(() -> of(Securable.of(grant), session)).toMessage();
+    return session.withActive(() -> lookUp(Securable.of(grant), session)).toMessage();
   }
 
   /**

@@ -42,11 +42,11 @@ import scala.jdk.javaapi.CollectionConverters;
  * isolates it. An INSERT into a partitioned table takes a shared lock, because a concurrent
  * overwrite drops partitions from the catalog.
  */
-public final class TableLockRule extends Rule<LogicalPlan> {
+public final class AddTableLocks extends Rule<LogicalPlan> {
 
   private final SparkSession session;
 
-  public TableLockRule(SparkSession session) {
+  public AddTableLocks(SparkSession session) {
     this.session = session;
   }
 
@@ -93,18 +93,18 @@ public final class TableLockRule extends Rule<LogicalPlan> {
             insert.mode() == SaveMode.Overwrite && !insert.dynamicPartitionOverwrite();
         addInsert(insert, insert.catalogTable().get(), replaces, locked);
       }
-    } else if (name.equals(SparkClasses.HIVE_INSERT)) {
+    } else if (name.equals(SparkClasses.HIVE_INSERT_COMMAND)) {
       CatalogTable table = fields(command, CatalogTable.class).get(0);
       addInsert((V1WriteCommand) command, table, isSet(command, "overwrite"), locked);
       locked.changes(table.identifier());
-    } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY)) {
+    } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY_COMMAND)) {
       Path folder =
           new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
       locked.needs(folder.toString(), true);
       locked.changes(folder);
     } else if (command instanceof RefreshResource refresh) {
       locked.changes(new Path(refresh.path()));
-    } else if (SparkClasses.CREATE_TABLE.contains(name)) {
+    } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)) {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
     } else if (SparkClasses.EXCLUSIVE_LOCK_COMMANDS.contains(name)
         || SparkClasses.SHARED_LOCK_COMMANDS.contains(name)) {
@@ -113,8 +113,8 @@ public final class TableLockRule extends Rule<LogicalPlan> {
   }
 
   /**
-   * Adds the locks of an INSERT. It locks exclusively only the partition that it replaces, so other
-   * partitions can be replaced at the same time.
+   * Adds the locks that an INSERT needs. An overwrite of a static partition locks only that
+   * partition exclusively, so that other partitions can be overwritten concurrently.
    */
   private void addInsert(
       V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
@@ -144,7 +144,8 @@ public final class TableLockRule extends Rule<LogicalPlan> {
     }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
-    // Spark requires an empty folder for a managed table, and for CREATE TABLE AS with a LOCATION.
+    // Spark refuses to create a managed table, or to run CREATE TABLE AS with a LOCATION, in a
+    // non-empty folder. Register the table, so that leftovers of a crash are removed first.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
     }
