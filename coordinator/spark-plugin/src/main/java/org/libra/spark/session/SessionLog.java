@@ -116,9 +116,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether the log must keep {@code entry} although {@code later} has replaced it. It must
-   * if {@code later}, or one of the recorded {@code calls} before {@code later}, depends on the
-   * entry.
+   * Returns whether a replay still needs the old definition {@code entry}. Its replacement {@code
+   * later} may be built on it, and so may one of the {@code calls} before the replacement.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)

@@ -170,8 +170,8 @@ final class SessionState {
 
   private void repeat(SessionLog.Entry entry) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
-    // Drop any earlier object of this name before the replay, if the replay cannot read it.
-    // The earlier object was restored only for the objects that depend on it.
+    // An older object of this name may have been restored for the objects that depend on it. Drop
+    // it first, unless the new definition may be built on it.
     if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }

@@ -53,8 +53,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the rule to run after analysis. It records the table version or request for which each
-   * new file list is valid.
+   * Returns the rule to run after analysis. It notes how long each new file list is valid: until
+   * the table's version changes, or only for this request.
    */
   public static RefreshFileLists afterAnalysis(SparkSession session) {
     return new RefreshFileLists(session, true);

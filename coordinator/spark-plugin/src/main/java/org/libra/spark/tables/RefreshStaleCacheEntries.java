@@ -89,8 +89,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // In a batch program, fingerprint the source files when cache() is called. The program may
-    // later fill the cache through an already planned DataFrame, and this rule would not run then.
+    // A batch program can fill the cache through a DataFrame that is already planned, and then this
+    // rule does not run. So fingerprint the source files now, during cache().
     if (DriverContext.requestId().isEmpty()
         && !isRebuilding()
         && CallStack.isAddingQueryToCache()) {

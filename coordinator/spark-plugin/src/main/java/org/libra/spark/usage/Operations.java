@@ -269,11 +269,10 @@ public final class Operations extends SparkListener {
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
     private LockWaitScope wait;
 
-    /**
-     * The number of the operation's last change, and the {@link System#nanoTime} of that change.
-     */
+    /** The value of the server's counter of changes when this operation last changed. */
     private long change;
 
+    /** The {@link System#nanoTime} of that change. */
     private long changedAt;
 
     /** The operation's neighbours in the linked list of all operations. */
