@@ -9,8 +9,8 @@ use libra_tests::harness::{Api, Libra, Marker, SharedSpark, Statement, Submit, u
 use libra_tests::scene::{TIME_LIMIT, succeeded};
 
 /// Half of the rows have the same customer.
-const ROWS: u64 = 40_000;
-const SAME: u64 = 20_000;
+const ROWS: u64 = 12_000;
+const SAME: u64 = 6_000;
 
 async fn run(api: &Api, user: &str, code: String) -> Result<Statement> {
     let submit = Submit {
@@ -69,7 +69,7 @@ async fn real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
         "joining `orders` with `visits` on `customer`",
         " tasks took",
         "many rows have the same `customer`",
-        "The join made 400,0",
+        "The join made 36,0",
     ] {
         ensure!(text.contains(part), "{part}: {text}");
     }

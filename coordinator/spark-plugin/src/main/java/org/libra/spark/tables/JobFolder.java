@@ -174,9 +174,11 @@ public final class JobFolder {
         jobs.add(String.valueOf(folderNumber(name.substring(STAGING.length()))));
       }
     }
+    // A server can die after it has created _temporary, and before it creates its job's folder.
+    boolean hasBegun = !jobs.isEmpty() || fs.exists(new Path(folder, TEMPORARY_FOLDER));
     // Never treat _temporary/0 as a leftover: a Spark without the plug-in writes there, and its job
     // may still be running.
-    return !jobs.isEmpty() && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
+    return hasBegun && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
 
   /**

@@ -39,6 +39,16 @@ class JobFolderTest {
   }
 
   @Test
+  void aServerThatDiedWhileItCreatedItsJobFolderBlocksNoTable() throws IOException {
+    Path folder = new Path(table.toString());
+    assertFalse(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+    fs.mkdirs(path("_temporary"));
+    assertTrue(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+    fs.create(path("rows.parquet")).close();
+    assertFalse(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+  }
+
+  @Test
   void jobsLeaveTheFilesOfOthers() throws Exception {
     int jobs = 4;
     ExecutorService threads = Executors.newFixedThreadPool(jobs);
