@@ -1,6 +1,6 @@
 //! A group of nodes that can be started, killed and wiped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -150,18 +150,24 @@ impl Group {
     /// Checks that all nodes have reached the same state.
     pub(crate) async fn agree(&self) {
         let index = self.handle(self.leader().await).read_index().await.unwrap();
-        let mut pictures = Vec::new();
+        let mut states = Vec::new();
         for (id, running) in &self.nodes {
             running.handle.wait_applied(index).await.unwrap();
-            let term_of = running.handle.status().members;
-            let members: Vec<_> = term_of.iter().map(|m| (m.node_id, m.voter)).collect();
-            pictures.push((*id, pools(&running.handle), members));
+            states.push((*id, pools(&running.handle)));
         }
-        for (id, pools, members) in &pictures {
-            let (first, expected, group) = pictures.first().unwrap();
+        let (first, expected) = states.first().unwrap();
+        for (id, pools) in &states {
             assert_eq!(pools, expected, "nodes {id} and {first}");
-            assert_eq!(members, group, "nodes {id} and {first}");
         }
+        // The leader promotes a new node by itself, so the members can change after `index`.
+        until("the same members on all nodes", || {
+            let lists = self.nodes.values().map(|running| {
+                let members = running.handle.status().members;
+                members.iter().map(|m| (m.node_id, m.voter)).collect()
+            });
+            lists.collect::<BTreeSet<Vec<_>>>().len() == 1
+        })
+        .await;
     }
 
     pub(crate) async fn shutdown(self) {
