@@ -25,10 +25,10 @@ import scala.util.Either;
  * The driver of a Spark application that Libra has launched for one session. It runs a Spark
  * Connect server.
  *
- * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If several
- * drivers were launched for one application, only the first one may. The driver then reports its
- * address, and asks again every few seconds. It ends as soon as the answer is no. If no coordinator
- * answers for a long time, it ends once no statement runs.
+ * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If Libra
+ * launched several drivers for one application, only the first gets permission. The driver then
+ * reports its address, and asks again every few seconds. It exits as soon as a coordinator refuses.
+ * If no coordinator answers for a long time, the driver exits as soon as it is idle.
  *
  * <p>The arguments are: the application's id; the REST addresses of the coordinators, separated by
  * commas; and the number of seconds for which the driver waits for an answer. The secret in {@code
@@ -198,8 +198,8 @@ public final class Application {
   }
 
   /**
-   * Sends a report until a coordinator answers. Returns null if none has answered for a long time
-   * and no statement runs.
+   * Resends a report until a coordinator answers. Gives up and returns null if the timeout has
+   * passed and no statement is running.
    */
   private Response untilAnswered(Report report) {
     while (true) {
@@ -217,8 +217,8 @@ public final class Application {
   }
 
   /**
-   * Returns whether a statement runs. Spark also lists ended statements until a client has fetched
-   * their result.
+   * Returns whether a statement is running. It checks each status, because Spark lists a finished
+   * statement as active until a client has fetched its result.
    */
   private static boolean isBusy() {
     try {

@@ -27,21 +27,21 @@ import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.launch.BatchWatchdog;
 import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.launch.FailureLines;
-import org.libra.spark.protocol.BatchMessages.Command;
-import org.libra.spark.protocol.BatchMessages.Download;
+import org.libra.spark.protocol.BatchMessages.FileToDownload;
 import org.libra.spark.protocol.BatchMessages.Report;
 import org.libra.spark.protocol.BatchMessages.Response;
+import org.libra.spark.protocol.BatchMessages.SubmitCommand;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
  * The driver of a batch that Libra has launched.
  *
- * <p>Launches are repeated when their outcome is unknown. So this process first asks a coordinator
- * whether it may run the batch. Only one process ever may, and every other one ends. Then it runs
- * the user's program with {@code spark-submit} as a {@linkplain BatchProgram process of its own},
- * copies its {@linkplain BatchLog output} to Libra, and reports its end. If all coordinators are
- * away, the program runs on, and the report waits for them.
+ * <p>Libra repeats a launch whose outcome is unknown, so a batch can have several drivers. Each
+ * first asks a coordinator for permission. Only one gets it, and the others exit. The permitted
+ * driver runs the user's program with {@code spark-submit} as a {@linkplain BatchProgram process of
+ * its own}, copies its {@linkplain BatchLog output} to Libra, and reports its end. If no
+ * coordinator is reachable, the program keeps running, and the driver reports later.
  *
  * <p>Arguments: the batch's id, and the REST addresses of the coordinators, separated by commas. A
  * driver that replaces a killed one also gets that driver's name. The secret in {@code
@@ -145,7 +145,7 @@ public final class BatchDriver {
       driver.leave();
       System.exit(0);
     }
-    driver.log.updateFrom(admission);
+    driver.log.updateReplicasAndSizeLimit(admission);
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
     driver.inBackground("libra-log", driver::copyLog);
     driver.inBackground("libra-reports", driver::reportUntilEnd);
@@ -159,7 +159,7 @@ public final class BatchDriver {
    *
    * @param submit what to run; ignored if an earlier driver has started the program
    */
-  private void run(Command submit) throws InterruptedException {
+  private void run(SubmitCommand submit) throws InterruptedException {
     Outcome end;
     try {
       if (program == null) {
@@ -179,7 +179,7 @@ public final class BatchDriver {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
         if (answer != null && answer.mayContinue()) {
-          log.updateFrom(answer);
+          log.updateReplicasAndSizeLimit(answer);
           Clock.sleep(LOG_PAUSE_MS);
           continue;
         }
@@ -189,7 +189,7 @@ public final class BatchDriver {
       isWanted = answer == null || answer.mayContinue();
       if (isWanted) {
         if (answer != null) {
-          log.updateFrom(answer);
+          log.updateReplicasAndSizeLimit(answer);
         }
         Clock.sleep(PAUSE_MS);
       }
@@ -211,8 +211,8 @@ public final class BatchDriver {
     BatchProgram.deleteFiles(folder);
   }
 
-  /** Starts the program, unless it must stop before that. */
-  private void start(Command submit) throws IOException, InterruptedException {
+  /** Downloads the batch's files and starts the program, unless the batch is cancelled first. */
+  private void start(SubmitCommand submit) throws IOException, InterruptedException {
     if (submit == null) {
       throw new IOException("the coordinator has sent no command");
     }
@@ -220,7 +220,7 @@ public final class BatchDriver {
     Path work = BatchProgram.createEmptyWorkFolder(folder);
     Path plugin = work.resolve(PLUGIN);
     Files.createSymbolicLink(plugin, Path.of(plugin()));
-    for (Download file : submit.files()) {
+    for (FileToDownload file : submit.files()) {
       download(file, work.resolve(file.name()));
     }
     Path conf = BatchProgram.writeConf(folder, submit.conf());
@@ -259,7 +259,7 @@ public final class BatchDriver {
   }
 
   /** Downloads a file, with retries. Returns without the file if the batch must stop. */
-  private void download(Download file, Path to) throws IOException, InterruptedException {
+  private void download(FileToDownload file, Path to) throws IOException, InterruptedException {
     int failures = 0;
     while (!isStopped) {
       try {
@@ -317,7 +317,7 @@ public final class BatchDriver {
       // Each report to the coordinator is a long poll of up to two seconds, so this loop needs no
       // sleep.
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
-      log.updateFrom(answer);
+      log.updateReplicasAndSizeLimit(answer);
       if (answer.mustStopProgram() || !answer.mayContinue()) {
         stop();
       }
@@ -386,7 +386,7 @@ public final class BatchDriver {
         outcome.exitCode(),
         outcome.error(),
         log.bytesWritten(),
-        log.nodesWithFullCopy(),
+        log.replicasWithFullLog(),
         progress.usage(),
         progress.reads(),
         progress.writes());

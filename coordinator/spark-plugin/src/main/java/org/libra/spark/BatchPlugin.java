@@ -8,7 +8,7 @@ import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
-import org.libra.spark.launch.ExecutorOutput;
+import org.libra.spark.launch.ExecutorOutputForwarder;
 
 /**
  * The Spark plug-in that runs inside the user's batch program. It is listed in {@code
@@ -34,7 +34,8 @@ public final class BatchPlugin implements SparkPlugin {
       }
 
       /**
-       * Prints a line that {@link ExecutorOutput} has sent, so that it appears in the batch's log.
+       * Prints a line that {@link ExecutorOutputForwarder} has sent, so that it appears in the
+       * batch's log.
        */
       @Override
       public Object receive(Object line) {
@@ -51,7 +52,7 @@ public final class BatchPlugin implements SparkPlugin {
       public void init(PluginContext plugin, Map<String, String> settings) {
         // In local mode the executor runs in the driver's JVM, so its output is already in the log.
         if (!plugin.executorID().equals("driver")) {
-          new ExecutorOutput(plugin).install();
+          new ExecutorOutputForwarder(plugin).install();
         }
       }
     };

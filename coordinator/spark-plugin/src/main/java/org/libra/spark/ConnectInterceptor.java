@@ -10,7 +10,7 @@ import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.calls.CoordinatorCallHandler;
-import org.libra.spark.calls.PushedState;
+import org.libra.spark.calls.PushedPoolsAndRights;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
@@ -63,10 +63,10 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   /**
    * The header with the minimum revision of pools and grants that a statement needs. See {@link
-   * PushedState}.
+   * PushedPoolsAndRights}.
    */
   private static final Metadata.Key<String> REVISION =
-      Metadata.Key.of(Protocol.REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.MIN_REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   private static final Metadata.Key<String> BEHIND =
       Metadata.Key.of(Protocol.OUTDATED_REVISION_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
@@ -101,7 +101,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   /** Called once, when the Connect server starts. */
   ConnectInterceptor() {
     JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
-    TableSettings.registerKeys();
+    TableSettings.registerStaticKeys();
   }
 
   @Override
@@ -111,9 +111,9 @@ final class ConnectInterceptor implements ServerInterceptor {
       call.close(DriverContext.CONTEXT_STOPPED_STATUS, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
-    if (headers.containsKey(CoordinatorCallHandler.HEADER)) {
+    if (headers.containsKey(CoordinatorCallHandler.PLUGIN_CALL_HEADER)) {
       return CoordinatorCallHandler.createListener(
-          call, headers.get(CoordinatorCallHandler.HEADER));
+          call, headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER));
     }
     String revision = headers.get(REVISION);
     if (revision != null && isOutdated(revision)) {
@@ -153,7 +153,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           // operation's thread.
           message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
         }
-        if (SessionStates.recordOrRefuse(message)) {
+        if (SessionStates.recordAndCheckIfMoving(message)) {
           isRefused = true;
           call.close(
               Status.UNAVAILABLE.withDescription("the session moves to another server"),
@@ -183,11 +183,11 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         set(pool, operation, true);
         act(user);
-        Caller.set(caller);
+        Caller.setCurrent(caller);
         try {
           super.onHalfClose();
         } finally {
-          Caller.set(null);
+          Caller.setCurrent(null);
           act(null);
           set(null, null, false);
         }
@@ -197,12 +197,12 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   private static boolean isOutdated(String revision) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    return context.isDefined() && PushedState.isOutdated(revision, context.get());
+    return context.isDefined() && PushedPoolsAndRights.isOutdated(revision, context.get());
   }
 
   /** Cancels the running and future Spark jobs of an operation, and its wait for a table lock. */
   private static void cancel(String operation) {
-    LockedCommand.cancel(operation);
+    LockedCommand.cancelLockWait(operation);
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
       context.get().cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");

@@ -45,11 +45,11 @@ import scala.jdk.javaapi.CollectionConverters;
  * table, and the job that ends first deletes {@code _temporary}. Here each job has a {@link
  * JobFolder} of its own.
  *
- * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So one
- * whose query fails leaves the table as it was.
+ * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
+ * table stays unchanged if the query fails.
  *
- * <p>This holds for Hadoop's own committers for files. Any other, such as those for object stores,
- * works as it does without this class.
+ * <p>All this applies only to the standard file committers of Hadoop and Parquet. Other committers,
+ * such as those for object stores, work as in plain Spark.
  */
 public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
   private static final long serialVersionUID = 1;
@@ -167,8 +167,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
       // For CREATE TABLE AS, keep the job's temporary folder until the table is in the catalog.
-      // After a crash, that folder shows a retry that the table's files are leftovers and may be
-      // deleted.
+      // If the server crashes before that, a retry finds the folder. It then knows that it may
+      // delete the table's files.
       command.runAfterStatement(() -> removeFolders(job));
     } else {
       removeFolders(job);
@@ -213,7 +213,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         job.getConfiguration(),
         () -> {
           replaced.forEach(path -> orThrow(() -> clear(path, job)));
-          orThrow(folder::createPartitions);
+          orThrow(folder::createPartitionFolders);
           super.commitJob(new CheckedJob(job), tasks);
         });
   }

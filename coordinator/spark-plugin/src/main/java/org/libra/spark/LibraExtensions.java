@@ -8,7 +8,7 @@ import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.GrantStatements;
-import org.libra.spark.rights.KeepOwner;
+import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
@@ -20,8 +20,8 @@ import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.tables.TableSettings;
-import org.libra.spark.usage.Operations;
-import org.libra.spark.usage.Profiles;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.usage.ProfileCollector;
 import scala.Option;
 import scala.runtime.BoxedUnit;
 
@@ -30,8 +30,8 @@ final class LibraExtensions {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
 
   /**
-   * The setting for Parquet's vectored reads. The plug-in turns them off, because Spark does not
-   * count their bytes, and pools could not limit them.
+   * The setting for Parquet's vectored reads. The plug-in turns them off, because Spark's metrics
+   * miss the bytes that they read. A pool could then not limit those bytes.
    */
   private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
 
@@ -65,8 +65,8 @@ final class LibraExtensions {
     configure(context);
     showEarlierName(context.conf());
     keepSentResponses(context.conf());
-    Operations.startListening(context);
-    Profiles.startListening(context);
+    OperationTracker.startListening(context);
+    ProfileCollector.startListening(context);
     extensions.injectParser(
         (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
     extensions.injectCheckRule(
@@ -131,7 +131,8 @@ final class LibraExtensions {
    * and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
-    extensions.injectPlanNormalizationRule(session -> new KeepOwner((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new KeepOwnerOnReplace((SparkSession) session));
     // AddTableLocks must come first: it wraps the command, so the rules below see the command only
     // after its locks are taken.
     extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));

@@ -16,9 +16,9 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.protocol.StateUpdate;
-import org.libra.spark.usage.Operations;
+import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.MethodDescriptor;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -28,7 +28,7 @@ class LibraInterceptorTest {
 
   @AfterEach
   void forget() {
-    Grants.update(StateUpdate.Rights.OFF);
+    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
   }
 
   @Test
@@ -36,7 +36,7 @@ class LibraInterceptorTest {
     // The rules are put into the server's first session.
     SparkSession.clearDefaultSession();
     assertEquals(List.of("Spark runs it"), execute());
-    Grants.update(new StateUpdate.Rights("ON", List.of(), List.of()));
+    Grants.update(new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of()));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 
@@ -61,10 +61,10 @@ class LibraInterceptorTest {
    * the call was closed.
    */
   private static List<String> ask(String version, String... keys) {
-    Operations.takeMissingRights();
+    OperationTracker.takeMissingRights();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
-    headers.put(CoordinatorCallHandler.HEADER, version);
+    headers.put(CoordinatorCallHandler.PLUGIN_CALL_HEADER, version);
     ConfigRequest.Builder request = ConfigRequest.newBuilder();
     request.getOperationBuilder().getGetOptionBuilder().addAllKeys(List.of(keys));
     ServerCall.Listener<Object> listener =

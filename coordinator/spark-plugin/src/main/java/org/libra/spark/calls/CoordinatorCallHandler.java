@@ -11,14 +11,14 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.SessionMessages;
-import org.libra.spark.protocol.StateUpdate;
 import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.GrantRequest;
 import org.libra.spark.session.SessionStates;
-import org.libra.spark.usage.Operations;
-import org.libra.spark.usage.Profiles;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.usage.ProfileCollector;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
@@ -28,11 +28,12 @@ import org.sparkproject.connect.grpc.Status;
 /**
  * Answers the calls that a coordinator makes to this plug-in. Spark does not see them.
  *
- * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link #HEADER}.
- * Coordinators remove that header from the requests of clients. {@link Protocol} lists the calls.
+ * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link
+ * #PLUGIN_CALL_HEADER}. Coordinators remove that header from the requests of clients. {@link
+ * Protocol} lists the calls.
  */
 public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
-  public static final Metadata.Key<String> HEADER =
+  public static final Metadata.Key<String> PLUGIN_CALL_HEADER =
       Metadata.Key.of(Protocol.PLUGIN_CALL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Logger LOG = LoggerFactory.getLogger(CoordinatorCallHandler.class);
 
@@ -108,16 +109,18 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     int slash = key.indexOf('/');
     String argument = key.substring(slash + 1);
     return switch (slash < 0 ? key : key.substring(0, slash + 1)) {
-      case Protocol.OPERATIONS_KEY -> Json.write(Operations.changedSince(0, context()));
-      case Protocol.OPERATIONS_KEY + "/" ->
-          Json.write(Operations.changedSince(Long.parseLong(argument), context()));
-      case Protocol.RUNNING_TASKS_KEY -> Json.write(Operations.runningTasks(context()));
-      case Protocol.PROFILE_KEY_PREFIX -> Json.write(Profiles.reportFor(argument, context()));
+      case Protocol.OPERATIONS_REPORT_KEY ->
+          Json.write(OperationTracker.reportChangesSince(0, context()));
+      case Protocol.OPERATIONS_REPORT_KEY + "/" ->
+          Json.write(OperationTracker.reportChangesSince(Long.parseLong(argument), context()));
+      case Protocol.RUNNING_TASKS_KEY -> Json.write(OperationTracker.runningTasks(context()));
+      case Protocol.PROFILE_KEY_PREFIX ->
+          Json.write(ProfileCollector.reportFor(argument, context()));
       case Protocol.GRANT_REQUESTS_KEY -> GrantRequest.pollNext().map(Json::write).orElse("");
       case Protocol.OBJECT_INFO_KEY_PREFIX ->
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
-      case Protocol.MISSING_RIGHTS_KEY -> Json.write(Operations.takeMissingRights());
+      case Protocol.MISSING_RIGHTS_KEY -> Json.write(OperationTracker.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY_PREFIX ->
           SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));
       default -> throw new IllegalArgumentException("unknown key: " + key);
@@ -126,9 +129,10 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
 
   private static String set(String key, String value) throws IOException {
     return switch (key) {
-      case Protocol.STATE_KEY -> PushedState.update(Json.read(value, StateUpdate.class), context());
-      case Protocol.OPEN_SESSION_KEY ->
-          SessionStates.restoreAndTrack(Json.read(value, SessionMessages.Open.class));
+      case Protocol.POOLS_AND_RIGHTS_KEY ->
+          PushedPoolsAndRights.update(Json.read(value, PoolsAndRightsUpdate.class), context());
+      case Protocol.RESTORE_SESSION_KEY ->
+          SessionStates.restoreAndTrack(Json.read(value, SessionMessages.RestoreRequest.class));
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));
         yield "null";

@@ -6,7 +6,7 @@ import org.apache.spark.scheduler.Pool;
 import org.apache.spark.scheduler.Schedulable;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskScheduler;
-import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 
 /** Gives the pools of Spark's scheduler the weights that they have in Libra. */
 final class SchedulerPools {
@@ -16,14 +16,14 @@ final class SchedulerPools {
    * Creates missing pools and updates existing ones. Pools that Libra does not name stay as they
    * are.
    */
-  static void update(List<StateUpdate.Pool> pools, SparkContext context) {
+  static void update(List<PoolsAndRightsUpdate.Pool> pools, SparkContext context) {
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return;
     }
     TaskScheduler scheduler = context.taskScheduler();
     // Spark holds this lock whenever it uses the pools.
     synchronized (scheduler) {
-      for (StateUpdate.Pool pool : pools) {
+      for (PoolsAndRightsUpdate.Pool pool : pools) {
         scala.Enumeration.Value mode = SchedulingMode.withName(pool.schedulingMode());
         replace(scheduler.rootPool(), new Pool(pool.name(), mode, pool.minShare(), pool.weight()));
       }

@@ -56,8 +56,8 @@ public final class DriverContext {
   }
 
   /**
-   * Returns an id that identifies the current request: its Spark Connect operation id. Returns ""
-   * in streaming queries and batches, which have no id per statement.
+   * Returns the Spark Connect operation id of the current request. Unlike {@link #operationId}, it
+   * returns "" in streaming queries and batch programs, because they have no id per statement.
    */
   public static String requestId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null
@@ -69,7 +69,7 @@ public final class DriverContext {
    * Returns when this thread's operation began, as a value of {@link System#nanoTime}. Without an
    * operation, it returns the current time.
    */
-  public static long operationStart() {
+  public static long operationStartNanos() {
     String started = localProperty(OPERATION_START_PROPERTY);
     return started == null ? System.nanoTime() : Long.parseLong(started);
   }

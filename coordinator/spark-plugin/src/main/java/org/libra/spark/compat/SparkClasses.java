@@ -6,9 +6,9 @@ import java.util.Set;
  * Classes of Spark that the plug-in knows only by name, because some of them are not on every class
  * path.
  *
- * <p>The compiler cannot see that Spark has renamed such a class, and the plug-in would then skip a
- * check or a lock in silence. So a test finds each name of this class in Spark's jars. Names have
- * no package, unless the comment says so.
+ * <p>If Spark renamed such a class, the plug-in would still compile, but would silently skip a
+ * check or a lock. So a test checks that each name exists in Spark's jars. Names have no package,
+ * unless the comment says so.
  */
 public final class SparkClasses {
   /** Commands that create a table. In append mode they may write to an existing one instead. */
@@ -89,7 +89,7 @@ public final class SparkClasses {
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
 
   /** Writes of streaming queries. Spark does not count them as commands. */
-  public static final Set<String> STREAM_WRITES =
+  public static final Set<String> STREAM_WRITE_NODES =
       Set.of("WriteToMicroBatchDataSource", "WriteToStream");
 
   /** Commands that make a function from a class in a jar. */
@@ -107,7 +107,7 @@ public final class SparkClasses {
    * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does
    * not change what they compute.
    */
-  public static final Set<String> NODES_THAT_NAME_INPUT_COLUMNS =
+  public static final Set<String> NODES_WITH_EXPLICIT_INPUT_COLUMNS =
       Set.of(
           "Aggregate",
           "Filter",

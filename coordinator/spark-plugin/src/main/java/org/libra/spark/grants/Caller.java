@@ -20,11 +20,15 @@ import org.sparkproject.connect.grpc.Metadata;
  * @param principals the grantees whose grants apply: the user, each of the user's groups, and
  *     everyone
  * @param isAdmin whether the user may do everything
- * @param isReader whether the user's token is read-only
- * @param runsAgain whether the statement is a retry after the loss of a Spark server
+ * @param hasReadOnlyToken whether the user's token is read-only
+ * @param retriedAfterServerLoss whether the statement is a retry after the loss of a Spark server
  */
 public record Caller(
-    String name, List<String> principals, boolean isAdmin, boolean isReader, boolean runsAgain) {
+    String name,
+    List<String> principals,
+    boolean isAdmin,
+    boolean hasReadOnlyToken,
+    boolean retriedAfterServerLoss) {
   /**
    * The header with the user's groups and role. Coordinators send it with each request, and never
    * accept it from clients.
@@ -52,11 +56,12 @@ public record Caller(
   /** The anonymous caller, for requests that bypass Libra's coordinators. */
   public static final Caller ANONYMOUS = of("", CallerInfo.PLAIN_USER);
 
-  /** Returns the caller with this name, and with these groups and this role. */
+  /** Creates a caller from a user's name, groups and role. */
   public static Caller of(String name, CallerInfo info) {
     List<String> principals = new ArrayList<>(List.of(name, "everyone"));
     info.groups().forEach(group -> principals.add("group " + group));
-    return new Caller(name, principals, info.isAdmin(), info.isReader(), info.runsAgain());
+    return new Caller(
+        name, principals, info.isAdmin(), info.hasReadOnlyToken(), info.retriedAfterServerLoss());
   }
 
   /** Returns the caller of a request. {@code user} is null if the request names no user. */
@@ -86,7 +91,7 @@ public record Caller(
   }
 
   /** Sets the caller of the current thread. Null removes it. */
-  public static void set(Caller caller) {
+  public static void setCurrent(Caller caller) {
     if (caller == null) {
       CURRENT.remove();
     } else {

@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.Set;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 
 /** The grants that say who may do what. Libra stores them, and pushes a copy to this server. */
 public final class Grants {
@@ -27,7 +27,7 @@ public final class Grants {
     }
   }
 
-  private static volatile Grants current = new Grants(StateUpdate.Rights.OFF);
+  private static volatile Grants current = new Grants(PoolsAndRightsUpdate.Rights.OFF);
 
   public final Mode mode;
   public final List<Grant> allGrants = new ArrayList<>();
@@ -38,7 +38,7 @@ public final class Grants {
   /** The known users by name, each with the groups and the role from their last login. */
   private final Map<String, Caller> users = new HashMap<>();
 
-  private Grants(StateUpdate.Rights state) {
+  private Grants(PoolsAndRightsUpdate.Rights state) {
     mode = Mode.valueOf(state.mode());
     for (GrantMessages.Grant message : state.grants()) {
       Right right = Right.valueOf(message.right());
@@ -49,13 +49,13 @@ public final class Grants {
           .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
           .add(right);
     }
-    for (StateUpdate.User user : state.users()) {
+    for (PoolsAndRightsUpdate.User user : state.users()) {
       CallerInfo info = new CallerInfo(user.groups(), user.isAdmin(), false, false);
       users.put(user.name(), Caller.of(user.name(), info));
     }
   }
 
-  public static void update(StateUpdate.Rights state) {
+  public static void update(PoolsAndRightsUpdate.Rights state) {
     current = new Grants(state);
   }
 
@@ -66,18 +66,18 @@ public final class Grants {
 
   /** Returns whether the plans of this caller have to be checked. */
   public boolean isCheckedFor(Caller caller) {
-    return mode != Mode.OFF || caller.isReader();
+    return mode != Mode.OFF || caller.hasReadOnlyToken();
   }
 
   /** Returns whether a missing right stops a statement of this caller. */
   public boolean isEnforcedFor(Caller caller) {
-    return mode == Mode.ON || caller.isReader();
+    return mode == Mode.ON || caller.hasReadOnlyToken();
   }
 
   /** Returns whether the user has this right: as an administrator, as the owner, or by a grant. */
   public boolean allows(RequiredRight need) {
     Caller caller = need.caller();
-    if (caller.isReader() && (need.right() != Right.SELECT || mode != Mode.ON)) {
+    if (caller.hasReadOnlyToken() && (need.right() != Right.SELECT || mode != Mode.ON)) {
       return need.right() == Right.SELECT;
     }
     String owner = need.object().owner();

@@ -5,7 +5,7 @@ import org.libra.spark.protocol.GrantMessages;
 /** A right that a plan needs. */
 public record RequiredRight(Caller caller, Right right, Securable object) {
   /** Describes the denied action. The text completes a sentence such as "bob may not …". */
-  public String deniedAction() {
+  public String describeDeniedAction() {
     String name = object.fullName();
     return switch (object.kind()) {
       case COMMAND -> "run " + name;
@@ -50,7 +50,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
                 && (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE));
     return !isForAdministrators
         && !caller.name().isEmpty()
-        && (!caller.isReader() || right == Right.SELECT);
+        && (!caller.hasReadOnlyToken() || right == Right.SELECT);
   }
 
   /**

@@ -125,8 +125,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive out of the working folder if the archive has the same name as the folder that
-   * it unpacks into. The archive stays if the batch also lists it as a file or jar.
+   * Avoids a name clash: if an archive unpacks into a folder of its own name, moves the archive out
+   * of the working folder. The archive stays if the batch also lists it as a file or jar.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());

@@ -18,7 +18,7 @@ import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
-import org.libra.spark.usage.Usage;
+import org.libra.spark.usage.TaskUsage;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -39,7 +39,7 @@ public final class BatchListener extends SparkListener {
   /** Limits the number of table names, because every report of the driver contains all of them. */
   private static final int MAX_TABLES = 1_000;
 
-  private static final Usage USAGE = new Usage();
+  private static final TaskUsage USAGE = new TaskUsage();
   private static final Set<String> READS = new LinkedHashSet<>();
   private static final Set<String> WRITES = new LinkedHashSet<>();
   private static String applicationId = "";
@@ -104,7 +104,7 @@ public final class BatchListener extends SparkListener {
   @Override
   public void onTaskEnd(SparkListenerTaskEnd event) {
     synchronized (BatchListener.class) {
-      USAGE.add(Usage.of(event, coresPerTask));
+      USAGE.add(TaskUsage.of(event, coresPerTask));
       if (BatchProgram.Clock.now() - writtenAt > INTERVAL_MS) {
         write();
       }

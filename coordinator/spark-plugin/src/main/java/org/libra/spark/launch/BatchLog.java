@@ -35,8 +35,8 @@ public final class BatchLog {
   private static final long TURN_MS = 5_000;
 
   /**
-   * The number of bytes by which the local log may exceed Libra's size limit before it is
-   * truncated. The margin preserves the error messages at the end of the log.
+   * The local log is truncated once it exceeds Libra's size limit by this many bytes. The margin
+   * keeps the error messages at the end of the log.
    */
   private static final long MAX_REST = 16 << 20;
 
@@ -71,9 +71,9 @@ public final class BatchLog {
   }
 
   /** Takes the list of log nodes and the log's size limit from a coordinator's answer. */
-  public void updateFrom(BatchMessages.Response answer) {
+  public void updateReplicasAndSizeLimit(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
-    answer.logNodes().forEach(node -> named.put(node.id(), node.url()));
+    answer.logReplicas().forEach(node -> named.put(node.id(), node.url()));
     if (!named.isEmpty()) {
       nodes = named;
     }
@@ -92,7 +92,7 @@ public final class BatchLog {
   }
 
   /** Returns the ids of the nodes that have the whole log. */
-  public synchronized List<Integer> nodesWithFullCopy() {
+  public synchronized List<Integer> replicasWithFullLog() {
     long length = bytesToReplicate();
     return nodes.keySet().stream()
         .filter(node -> stored.getOrDefault(node, 0L) >= length)
@@ -113,7 +113,7 @@ public final class BatchLog {
         LOG.debug("node {} does not take the log", node.getKey(), error);
       }
     }
-    return nodesWithFullCopy().size() == receivers.size() && !receivers.isEmpty();
+    return replicasWithFullLog().size() == receivers.size() && !receivers.isEmpty();
   }
 
   private void send(int node, String url) throws IOException, InterruptedException {
@@ -133,7 +133,7 @@ public final class BatchLog {
         if (answer.status() != 200 && answer.status() != CONFLICT) {
           throw new IOException("HTTP status " + answer.status());
         }
-        long has = Json.read(answer.body(), BatchMessages.LogLength.class).length();
+        long has = Json.read(answer.body(), BatchMessages.LogUploadResponse.class).length();
         stored.put(node, has);
         if (has == offset) {
           throw new IOException("it has taken none of " + length + " bytes");

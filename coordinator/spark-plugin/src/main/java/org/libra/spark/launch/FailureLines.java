@@ -58,7 +58,7 @@ public final class FailureLines {
   }
 
   private static boolean isLog(String line) {
-    return line.startsWith(ExecutorOutput.PREFIX)
+    return line.startsWith(ExecutorOutputForwarder.PREFIX)
         || line.startsWith(BatchLog.NOTE)
         || LOG_LINE.matcher(line).matches();
   }

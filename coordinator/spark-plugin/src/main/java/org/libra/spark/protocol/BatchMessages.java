@@ -16,7 +16,7 @@ public final class BatchMessages {
    * @param exitCode null while the program runs, or if it vanished without an exit code
    * @param errorLines the output lines that explain a failure
    * @param logLength how many bytes the program has written
-   * @param nodesWithFullLog the ids of the coordinators that have the whole log
+   * @param replicasWithFullLog the ids of the coordinators that have the whole log
    */
   public record Report(
       @JsonProperty("driver") String driverId,
@@ -26,7 +26,7 @@ public final class BatchMessages {
       @MayBeAbsent Integer exitCode,
       @MayBeAbsent @JsonProperty("error") List<String> errorLines,
       long logLength,
-      @JsonProperty("logCopies") List<Integer> nodesWithFullLog,
+      @JsonProperty("logCopies") List<Integer> replicasWithFullLog,
       @MayBeAbsent ResourceUsage usage,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten) {}
@@ -45,7 +45,7 @@ public final class BatchMessages {
    * A coordinator's answer to a {@link Report}.
    *
    * @param mustStopProgram whether the driver must stop the program, and then report its end
-   * @param logNodes the coordinators that store the log
+   * @param logReplicas the coordinators that store the log
    * @param maxLogBytes the size limit of the stored log
    * @param submitCommand the program to run; set only in the answer that permits the start
    */
@@ -53,13 +53,13 @@ public final class BatchMessages {
       @JsonProperty("wanted") boolean mayContinue,
       @JsonProperty("stop") boolean mustStopProgram,
       List<String> coordinators,
-      List<LogNode> logNodes,
+      @JsonProperty("logNodes") List<LogReplica> logReplicas,
       long maxLogBytes,
-      @MayBeAbsent @JsonProperty("submit") Command submitCommand)
+      @MayBeAbsent @JsonProperty("submit") SubmitCommand submitCommand)
       implements DriverResponse {}
 
-  /** A node that stores the log, with its REST address. */
-  public record LogNode(int id, String url) {}
+  /** A coordinator that stores a copy of the batch's log, with its REST address. */
+  public record LogReplica(int id, String url) {}
 
   /**
    * How to run the program.
@@ -68,11 +68,11 @@ public final class BatchMessages {
    * @param conf Spark's settings
    * @param initialLogLines the first lines of the log
    */
-  public record Command(
+  public record SubmitCommand(
       @JsonProperty("command") List<String> arguments,
       Map<String, String> conf,
       Map<String, String> environment,
-      List<Download> files,
+      List<FileToDownload> files,
       @MayBeAbsent @JsonProperty("notes") List<String> initialLogLines) {}
 
   /**
@@ -80,8 +80,8 @@ public final class BatchMessages {
    *
    * @param url the file's path on every coordinator
    */
-  public record Download(String name, String url, String sha256) {}
+  public record FileToDownload(String name, String url, String sha256) {}
 
   /** A coordinator's answer to a log upload: the number of log bytes that it has stored. */
-  public record LogLength(long length) {}
+  public record LogUploadResponse(long length) {}
 }

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
 /**
@@ -7,11 +8,14 @@ import java.util.List;
  *
  * @param groups the user's groups, without those that have no grants
  * @param isAdmin whether the user may do everything
- * @param isReader whether the user's token is read-only
- * @param runsAgain whether the statement is a retry after the loss of a Spark server
+ * @param hasReadOnlyToken whether the user's token is read-only
+ * @param retriedAfterServerLoss whether the statement is a retry after the loss of a Spark server
  */
 public record CallerInfo(
-    List<String> groups, boolean isAdmin, boolean isReader, @MayBeAbsent boolean runsAgain) {
+    List<String> groups,
+    boolean isAdmin,
+    @JsonProperty("isReader") boolean hasReadOnlyToken,
+    @MayBeAbsent @JsonProperty("runsAgain") boolean retriedAfterServerLoss) {
   /** Describes a user who has no groups and no special role. */
   public static final CallerInfo PLAIN_USER = new CallerInfo(List.of(), false, false, false);
 }

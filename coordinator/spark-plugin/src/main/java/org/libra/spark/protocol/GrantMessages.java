@@ -21,33 +21,34 @@ public final class GrantMessages {
    * A GRANT or REVOKE statement that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
-   * @param explicitUsers the grantees that the statement marks with the keyword {@code USER}
+   * @param granteesMarkedAsUser the grantees that the statement marks with the keyword {@code USER}
    */
   public record Request(
       String id,
       String user,
       boolean revoke,
       List<Grant> grants,
-      @JsonProperty("users") List<String> explicitUsers,
+      @JsonProperty("users") List<String> granteesMarkedAsUser,
       ObjectInfo object) {}
 
   /**
    * Libra's answer to a {@link Request}. Older coordinators send only the first two fields.
    *
    * @param error why the statement failed; empty on success
-   * @param isNotRevoked true if the REVOKE failed because the right would remain
+   * @param rightWouldRemain true if the REVOKE failed because the right would remain
    */
   public record Answer(
       String id,
       String error,
-      @MayBeAbsent boolean isNotRevoked,
+      @MayBeAbsent @JsonProperty("isNotRevoked") boolean rightWouldRemain,
       @MayBeAbsent List<String> warnings) {}
 
   /**
    * What the catalog knows about a table, a schema or a catalog.
    *
    * @param exists false only if the catalog says that there is no such object
-   * @param owners the users who created the object and its schema, each as a grant of {@code OWN}
+   * @param owners the creators of the object and of its schema. Each is given as an {@code OWN}
+   *     grant
    */
   public record ObjectInfo(boolean exists, List<Grant> owners) {}
 }

@@ -16,9 +16,9 @@ public record OperationsReport(
    * The totals of one operation.
    *
    * @param tasks the number of ended tasks, including the failed ones
-   * @param waitsFor null if the operation does not wait for a lock
-   * @param reads the names of the tables and views that the operation has read
-   * @param writes the names of the tables and views that the operation has changed
+   * @param lockWait null if the operation does not wait for a lock
+   * @param tablesRead the names of the tables and views that the operation has read
+   * @param tablesWritten the names of the tables and views that the operation has changed
    */
   public record Operation(
       int runningTasks,
@@ -29,9 +29,9 @@ public record OperationsReport(
       long spillBytes,
       long tasks,
       long failedTasks,
-      @MayBeAbsent LockWait waitsFor,
-      List<String> reads,
-      List<String> writes,
+      @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
+      @JsonProperty("reads") List<String> tablesRead,
+      @JsonProperty("writes") List<String> tablesWritten,
       List<GrantMessages.Grant> missingRights) {}
 
   /**

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
 /**
@@ -29,7 +30,7 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
    * @param waitMs how long the stage waited for its first core
    * @param timeMs how long the stage has run since then
    * @param longestTask null until a task has started
-   * @param typicalTask the task with the median duration; null until a task has started
+   * @param medianTask the task with the median duration; null until a task has started
    */
   public record Stage(
       int stageId,
@@ -38,7 +39,7 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
       int tasks,
       long spillBytes,
       @MayBeAbsent Task longestTask,
-      @MayBeAbsent Task typicalTask) {}
+      @MayBeAbsent @JsonProperty("typicalTask") Task medianTask) {}
 
   /** How long a task has run, and how many rows and bytes it has read. */
   public record Task(long timeMs, long rows, long bytes) {}

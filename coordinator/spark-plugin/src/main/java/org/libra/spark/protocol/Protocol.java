@@ -17,19 +17,22 @@ public final class Protocol {
   public static final List<String> FEATURES = List.of("catalog-object", "missing-rights");
 
   /**
-   * The prefix of the error message when the plug-in's version does not fit Spark or the
-   * coordinator.
+   * The prefix of the error message for a version mismatch between the plug-in and either Spark or
+   * the coordinator.
    */
   public static final String VERSION_MISMATCH_PREFIX = "LIBRA_PLUGIN_MISMATCH: ";
 
-  /** The config key through which a coordinator pushes a {@link StateUpdate} to the plug-in. */
-  public static final String STATE_KEY = "libra.state";
+  /**
+   * The config key through which a coordinator pushes a {@link PoolsAndRightsUpdate} to the
+   * plug-in.
+   */
+  public static final String POOLS_AND_RIGHTS_KEY = "libra.state";
 
   /**
    * Reading this key returns an {@link OperationsReport}. Append {@code /CURSOR} to get only the
    * changes since an earlier report.
    */
-  public static final String OPERATIONS_KEY = "libra.operations";
+  public static final String OPERATIONS_REPORT_KEY = "libra.operations";
 
   /**
    * Reading this key returns the number of running tasks by operation id. Idle operations are left
@@ -56,18 +59,18 @@ public final class Protocol {
 
   /**
    * The prefix of the config key that returns the {@link GrantMessages.ObjectInfo} of a table,
-   * schema or catalog. A grant on that object, in JSON, follows the prefix.
+   * schema or catalog. The rest of the key is a grant in JSON, which names the object.
    */
   public static final String OBJECT_INFO_KEY_PREFIX = "libra.object/";
 
-  /** Reading this key returns the rights that users were found to lack since the previous read. */
+  /** Reading this key returns the rights that were missing in rights checks since the last read. */
   public static final String MISSING_RIGHTS_KEY = "libra.missing-rights";
 
   /**
-   * The config key through which a coordinator sends a {@link SessionMessages.Open} request to the
-   * plug-in.
+   * The config key through which a coordinator sends a {@link SessionMessages.RestoreRequest} to
+   * the plug-in.
    */
-  public static final String OPEN_SESSION_KEY = "libra.session";
+  public static final String RESTORE_SESSION_KEY = "libra.session";
 
   /**
    * The prefix of the config key that returns a session's {@link SessionMessages.Changes}. A {@link
@@ -81,8 +84,10 @@ public final class Protocol {
    */
   public static final String PLUGIN_CALL_HEADER = "libra-call";
 
-  /** The gRPC header with the minimum {@link StateUpdate} revision that a statement needs. */
-  public static final String REVISION_HEADER = "libra-revision";
+  /**
+   * The gRPC header with the oldest revision of the pools and rights that a statement may run with.
+   */
+  public static final String MIN_REVISION_HEADER = "libra-revision";
 
   /**
    * The gRPC trailer that tells the coordinator that a statement was refused, because this server's

@@ -19,7 +19,7 @@ public final class SessionMessages {
    * @param isClone whether the entries come from another session that stays open
    * @param lastChangeNumber the sequence number of the session's latest change
    */
-  public record Open(
+  public record RestoreRequest(
       String user,
       String session,
       @MayBeAbsent @JsonProperty("actAs") String objectOwner,
@@ -28,7 +28,7 @@ public final class SessionMessages {
       @MayBeAbsent List<Entry> entries) {}
 
   /** An object that could not be restored, with the reason. */
-  public record NotRestored(
+  public record RestoreFailure(
       @JsonProperty("what") String objectName, @JsonProperty("why") String reason) {}
 
   /**

@@ -19,12 +19,11 @@ import org.libra.spark.protocol.GrantMessages;
 import scala.Option;
 
 /**
- * What Spark's catalog knows about the object of a grant. Libra asks for this, because it stores
- * only the grants.
+ * Says whether the table, schema or catalog in a grant exists, and who owns it. Libra must ask
+ * Spark for this, because Libra stores only the grants.
  *
  * @param exists false only if the catalog says that there is no such object
- * @param owners the users who have created the object and its schema, each as a grant of {@code
- *     OWN}
+ * @param owners the creators of the object and of its schema. Each is given as an {@code OWN} grant
  */
 public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   private static final String SPARK_CATALOG = "spark_catalog";

@@ -19,8 +19,8 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Checks the PATH right for {@code SELECT * FROM csv.`/path`} before analysis.
  *
- * <p>{@link RightsCheck} would also refuse Spark's schema inference query, but Spark would hide
- * that refusal behind an unrelated error.
+ * <p>Without this rule, {@link RightsCheck} would refuse the query that infers the schema. Spark
+ * would then report an unrelated error instead of the missing right.
  */
 public final class CheckFileQueryRights extends Rule<LogicalPlan> {
   /** The file formats for which Spark runs a query to infer the schema. */

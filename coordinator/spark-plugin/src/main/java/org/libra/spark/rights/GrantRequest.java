@@ -63,7 +63,7 @@ public final class GrantRequest {
     try {
       GrantMessages.Answer answer = request.answer.get(ANSWER_WITHIN_S, TimeUnit.SECONDS);
       String error = answer.error();
-      if (answer.isNotRevoked()) {
+      if (answer.rightWouldRemain()) {
         throw Errors.raise("LIBRA_NOT_REVOKED", INVALID_GRANT_OPERATION, error);
       }
       if (!error.isEmpty()) {

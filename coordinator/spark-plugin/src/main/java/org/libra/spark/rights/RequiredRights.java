@@ -170,7 +170,7 @@ public final class RequiredRights {
     boolean isInSchema =
         (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)
             || (object.kind() == Securable.Kind.SCHEMA && object.name().size() > 1);
-    if (!isInSchema || (need.caller().isReader() && need.right() != Right.SELECT)) {
+    if (!isInSchema || (need.caller().hasReadOnlyToken() && need.right() != Right.SELECT)) {
       return false;
     }
     Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;
@@ -178,7 +178,7 @@ public final class RequiredRights {
         && need.caller().name().equals(RecordSchemaOwner.ownerOf(schema, session));
   }
 
-  /** Adds the right that a user needs to grant rights on this object. */
+  /** Requires the OWN right on this object. A user needs it, for example, to run GRANT. */
   void addOwnership(Securable object, Caller caller) {
     if (object.kind() == Securable.Kind.TABLE) {
       named(object, new Demand(Right.OWN, false), caller);
@@ -221,7 +221,7 @@ public final class RequiredRights {
     }
     if (plan instanceof Command
         || plan instanceof InsertIntoStatement
-        || SparkClasses.STREAM_WRITES.contains(plan.getClass().getSimpleName())) {
+        || SparkClasses.STREAM_WRITE_NODES.contains(plan.getClass().getSimpleName())) {
       addCommand(plan, plan.getClass().getSimpleName().replace("$", ""), caller);
       return;
     }
@@ -369,8 +369,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the right to create a table in the new schema, because some catalogs let RENAME move a
-   * table into another schema.
+   * Requires CREATE on the target schema if a RENAME moves a table there. Some catalogs allow such
+   * a move.
    */
   private void addNewSchema(RenameTable rename, Caller caller) {
     List<String> name = CollectionConverters.asJava(rename.newName());

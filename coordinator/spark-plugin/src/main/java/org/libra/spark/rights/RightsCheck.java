@@ -23,7 +23,7 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
-import org.libra.spark.usage.Operations;
+import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.ServerCall;
 
 /**
@@ -76,10 +76,10 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     if (needs.hasTables()) {
-      Operations.recordTables(needs.tablesRead(), needs.tablesWritten());
+      OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
     }
     refuse(needs, grants);
-    if (Caller.current().runsAgain()
+    if (Caller.current().retriedAfterServerLoss()
         && needs.runsCode()
         && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
       throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
@@ -108,8 +108,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refuses a top-level plan that lacks rights. Plans that Spark builds internally for a view, a
-   * command or a cache refresh are skipped, because the enclosing statement is checked.
+   * Refuses a top-level plan if rights are missing. Spark also builds internal plans for views,
+   * commands and cache refreshes. These are skipped, because the enclosing statement is checked.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
@@ -123,7 +123,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Refuses the statement if rights are enforced. Otherwise it only records the missing rights. */
   static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!grants.isEnforcedFor(caller)) {
-      Operations.recordMissingRights(missing);
+      OperationTracker.recordMissingRights(missing);
       return;
     }
     throw denied(missing, caller);
@@ -150,7 +150,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   public static boolean closeIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
-    if (!grants.isCheckedFor(caller) || (caller.isAdmin() && !caller.isReader())) {
+    if (!grants.isCheckedFor(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
       return false;
     }
     List<RequiredRight> missing = new ArrayList<>(needs(request, caller));
@@ -158,7 +158,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     if (missing.isEmpty()) {
       return false;
     }
-    Operations.recordMissingRights(missing);
+    OperationTracker.recordMissingRights(missing);
     if (grants.isEnforcedFor(caller)) {
       Errors.closeCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
     }
@@ -175,18 +175,19 @@ public final class RightsCheck extends Rule<LogicalPlan> {
           .toList();
     }
     if (request instanceof ExecutePlanRequest execution
-        && !ClientPlans.isPlainSql(execution.getPlan())) {
-      return ClientPlans.needs(execution.getPlan(), caller);
+        && !ConnectPlanInspector.isPlainSql(execution.getPlan())) {
+      return ConnectPlanInspector.needs(execution.getPlan(), caller);
     }
     return request instanceof AnalyzePlanRequest analysis
-        ? ClientPlans.needs(analysis, caller)
+        ? ConnectPlanInspector.needs(analysis, caller)
         : List.of();
   }
 
   /**
    * Returns the right that an upload needs.
    *
-   * @param name starts with a folder that tells Spark what to do with the upload
+   * @param name the artifact's path. Its first folder, such as {@code jars}, gives the artifact's
+   *     type
    */
   private static Optional<RequiredRight> needOfUpload(Path name, Caller caller) {
     if (name.startsWith("jars") || name.startsWith("classes")) {
@@ -203,7 +204,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
-    Operations.recordMissingRights(missing);
+    OperationTracker.recordMissingRights(missing);
     return Errors.raise(ERROR_CLASS, SQL_STATE, message(missing, caller));
   }
 
@@ -226,14 +227,14 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   private static String texts(List<RequiredRight> needs) {
     return needs.stream()
-        .map(RequiredRight::deniedAction)
+        .map(RequiredRight::describeDeniedAction)
         .distinct()
         .collect(Collectors.joining(", and may not "));
   }
 
   private static String helper(List<RequiredRight> missing, Caller caller) {
     if (!missing.stream().allMatch(RequiredRight::isGrantable)) {
-      return caller.isReader()
+      return caller.hasReadOnlyToken()
           ? "The token is for reading only."
           : "Only an administrator may do that.";
     }

@@ -33,13 +33,13 @@ import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
-import org.libra.spark.rights.ClientPlans;
+import org.libra.spark.rights.ConnectPlanInspector;
 import scala.Option;
 
 /**
- * Records the requests that create objects whose definitions Spark does not keep, so that another
- * server can repeat them. These objects are views of DataFrames, views of files, and functions that
- * are not written in SQL.
+ * Records the requests that create DataFrame views, file views and non-SQL functions. Spark keeps
+ * no definition of these objects, so another server can restore them only by replaying the
+ * requests.
  */
 final class SessionCalls {
   private static final int MAX_NOTED = 1_000;
@@ -140,7 +140,7 @@ final class SessionCalls {
   void note(Plan sent) {
     Plan plan;
     try {
-      plan = ClientPlans.decompress(sent);
+      plan = ConnectPlanInspector.decompress(sent);
     } catch (IOException unreadable) {
       // Skip a plan that cannot be decompressed. Any view or function that it creates is later
       // reported as not restorable.

@@ -33,8 +33,8 @@ final class SessionLog {
    * @param number rises with each change
    * @param kind the kind of object, such as {@code view}
    * @param value its new definition; empty if it was removed
-   * @param call the call that created the object. Null if Spark resolves the names in the
-   *     definition only when the object is used
+   * @param call the recorded request that created the object; null if the object can be restored
+   *     from its definition alone
    */
   record Entry(long number, String kind, String name, String value, Call call) {
     String object() {
@@ -116,8 +116,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a replay still needs the old definition {@code entry}. Its replacement {@code
-   * later} may be built on it, and so may one of the {@code calls} before the replacement.
+   * Returns whether a replay still needs {@code entry}, although {@code later} has replaced it. It
+   * is needed if {@code later} reads it, or if a request that ran between the two may depend on it.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -142,8 +142,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a recorded request may depend on an object. To be safe, a request that mentions
-   * any other object counts as an indirect dependency too.
+   * Returns whether a recorded request may depend on an object. Indirect dependencies are not
+   * tracked. So the answer is also true if the request mentions any other object of the session.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

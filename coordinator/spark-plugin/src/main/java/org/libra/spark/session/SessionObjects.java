@@ -37,7 +37,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.compat.SessionPath;
+import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats;
 import org.libra.spark.protocol.SessionObjectFormats.Fingerprint;
@@ -107,7 +107,7 @@ final class SessionObjects {
     List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
     schema.addAll(Arrays.asList(catalogs().currentNamespace()));
     found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));
-    List<List<?>> path = SessionPath.get(catalogs());
+    List<List<?>> path = SqlSearchPath.get(catalogs());
     if (path != null) {
       found.put(List.of("path", ""), new Found(path, () -> Json.write(path)));
     }
@@ -179,8 +179,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // Reject a view without a fingerprint that reads a table of its own name. An older plug-in
-    // recorded it, and may have lost the earlier view that the name really meant.
+    // Older plug-ins recorded no fingerprint, and could lose the earlier definition of a view.
+    // If view v now reads a table v, it may have meant that earlier view. So reject it.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -211,7 +211,7 @@ final class SessionObjects {
         catalogs().setCurrentNamespace(names.subList(1, names.size()).toArray(String[]::new));
       }
       case "path" ->
-          SessionPath.set(catalogs(), isRemoval ? null : Json.read(definition, String[][].class));
+          SqlSearchPath.set(catalogs(), isRemoval ? null : Json.read(definition, String[][].class));
       case "variable" -> {
         if (isRemoval) {
           catalogs()

@@ -14,7 +14,7 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
-import org.libra.spark.protocol.SessionMessages.NotRestored;
+import org.libra.spark.protocol.SessionMessages.RestoreFailure;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
 import org.libra.spark.protocol.SessionObjectFormats.Upload;
 import org.libra.spark.session.SessionObjects.Found;
@@ -36,7 +36,7 @@ final class SessionState {
   private SessionLog log = new SessionLog(0, List.of());
 
   /** The result of {@link #restore}; null until it has run. */
-  private List<NotRestored> notRestored;
+  private List<RestoreFailure> notRestored;
 
   /**
    * The previous snapshot of the session's objects. {@link #changes} compares the current objects
@@ -72,7 +72,7 @@ final class SessionState {
    * Restores the session on the first call, and returns the objects that could not be restored.
    * Later calls only return the same result.
    */
-  synchronized List<NotRestored> restoreOnce(SessionMessages.Open request) {
+  synchronized List<RestoreFailure> restoreOnce(SessionMessages.RestoreRequest request) {
     if (notRestored == null) {
       notRestored = restore(request);
     }
@@ -83,14 +83,14 @@ final class SessionState {
    * Applies the entries of another server's log, and continues that log. Returns what could not be
    * restored.
    */
-  private List<NotRestored> restore(SessionMessages.Open request) {
-    List<NotRestored> failed = new ArrayList<>();
+  private List<RestoreFailure> restore(SessionMessages.RestoreRequest request) {
+    List<RestoreFailure> failed = new ArrayList<>();
     List<SessionLog.Entry> entries = new ArrayList<>();
     for (SessionMessages.Entry message : request.entries()) {
       try {
         SessionLog.Entry entry = entry(message);
         if (entry.kind().equals(SessionLog.LOST)) {
-          failed.add(new NotRestored(entry.name(), Json.read(entry.value(), String.class)));
+          failed.add(new RestoreFailure(entry.name(), Json.read(entry.value(), String.class)));
           continue;
         }
         if (entry.kind().equals(SessionUploads.KIND) && request.isClone()) {
@@ -110,7 +110,7 @@ final class SessionState {
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
       CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.objectOwner(), ""));
-      Caller.set(Caller.SESSION_RESTORER);
+      Caller.setCurrent(Caller.SESSION_RESTORER);
       try {
         holder.withSession(
             session -> {
@@ -118,7 +118,7 @@ final class SessionState {
               return null;
             });
       } finally {
-        Caller.set(null);
+        Caller.setCurrent(null);
         CurrentUserContext.CURRENT_USER().remove();
       }
     }
@@ -179,9 +179,9 @@ final class SessionState {
     objects.compare(entry.kind(), entry.name(), call.fingerprint());
   }
 
-  private static void fail(String what, Exception error, List<NotRestored> failed) {
+  private static void fail(String what, Exception error, List<RestoreFailure> failed) {
     LOG.warn("cannot restore {}", what, error);
-    failed.add(new NotRestored(what, String.valueOf(error.getMessage())));
+    failed.add(new RestoreFailure(what, String.valueOf(error.getMessage())));
   }
 
   /**

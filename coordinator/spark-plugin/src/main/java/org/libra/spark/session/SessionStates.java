@@ -65,7 +65,7 @@ public final class SessionStates {
    * @return a JSON list of the objects that could not be restored. An empty text means that there
    *     is no such session. JSON's null means that the session's state cannot be recorded
    */
-  public static String restoreAndTrack(SessionMessages.Open request) {
+  public static String restoreAndTrack(SessionMessages.RestoreRequest request) {
     SessionHolder holder = holder(request.user(), request.session());
     if (holder == null) {
       return "";
@@ -103,11 +103,12 @@ public final class SessionStates {
   }
 
   /**
-   * Records a client's request if it can create an object whose definition Spark does not keep.
+   * Records requests that create views or functions or upload files, so that another server can
+   * restore them.
    *
    * @return true if the request must be refused, because its session is moving to another server
    */
-  public static boolean recordOrRefuse(Object message) {
+  public static boolean recordAndCheckIfMoving(Object message) {
     SessionState state = null;
     if (message instanceof ExecutePlanRequest request) {
       // Fast path for queries, which create no objects: skip the slow lookup of the session.

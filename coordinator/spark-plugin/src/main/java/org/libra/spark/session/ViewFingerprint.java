@@ -44,14 +44,14 @@ import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Tells whether a view that was created again computes the same rows as the one that was lost.
+ * Checks that a view restored after a failover computes the same rows as the original.
  *
  * <p>Spark resolves a DataFrame when its view is created. The same call gives another plan if a
  * table, a file or a stored function has changed since. So the fingerprint is a hash of the
  * resolved plan. Spark's own {@code semanticHash} will not do: it depends on ids and objects of one
  * process.
  *
- * <p>Each release of Spark has other plans. Between releases, only an outline is compared: the
+ * <p>Plans differ between Spark releases. So across releases, only these parts are compared: the
  * columns of the view, the tables that it reads with their columns, and the views that it reads.
  */
 final class ViewFingerprint {
@@ -175,7 +175,7 @@ final class ViewFingerprint {
   private void addPlan(LogicalPlan plan, boolean usesAllColumns) {
     add(plan.nodeName());
     for (LogicalPlan child : CollectionConverters.asJava(plan.children())) {
-      addPlan(child, !SparkClasses.NODES_THAT_NAME_INPUT_COLUMNS.contains(plan.nodeName()));
+      addPlan(child, !SparkClasses.NODES_WITH_EXPLICIT_INPUT_COLUMNS.contains(plan.nodeName()));
     }
     String table = tableName(plan);
     if (table != null) {

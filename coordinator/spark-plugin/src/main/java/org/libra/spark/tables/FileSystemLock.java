@@ -14,7 +14,7 @@ import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.usage.Operations;
+import org.libra.spark.usage.OperationTracker;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -76,14 +76,15 @@ public final class FileSystemLock {
    * Waits until this server has the lock.
    *
    * @param table what the lock protects, for messages to users
-   * @param folder the folder that stands for the lock; other files in it are ignored
+   * @param folder the folder for the lock's ticket files; other files in it are ignored
    * @param isExclusive false for a shared lock
    */
   @SuppressWarnings("try")
   public static FileSystemLock take(String table, FileSystem fs, Path folder, boolean isExclusive)
       throws IOException, InterruptedException {
     FileSystemLock lock = new FileSystemLock(table, fs, folder, isExclusive);
-    try (Operations.LockWaitScope wait = Operations.beginLockWait(table, () -> lock.earlier)) {
+    try (OperationTracker.LockWaitScope wait =
+        OperationTracker.beginLockWait(table, () -> lock.earlier)) {
       lock.chooseNumber();
       lock.startHeartbeats();
       lock.await();

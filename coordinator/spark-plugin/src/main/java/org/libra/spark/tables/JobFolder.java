@@ -89,7 +89,7 @@ public final class JobFolder {
    * jobs could both rename a folder to the same new partition, and one folder would end up nested
    * in the other.
    */
-  public void createPartitions() throws IOException {
+  public void createPartitionFolders() throws IOException {
     Path table = path.getParent().getParent();
     for (FileStatus task : fs.listStatus(path)) {
       boolean isCommitted = task.isDirectory() && !task.getPath().getName().startsWith("_");

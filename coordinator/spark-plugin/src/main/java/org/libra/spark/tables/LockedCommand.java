@@ -151,15 +151,15 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the statement that this thread works for, if that statement holds its locks; otherwise
-   * null.
+   * Returns the command that the current thread is running; null if there is none, or if it still
+   * waits for its locks.
    */
   public static LockedCommand current() {
     String key = DriverContext.localProperty(PROPERTY);
     return key == null ? null : RUNNING.get(key);
   }
 
-  /** Throws if another server has broken one of this statement's locks as expired. */
+  /** Throws if one of this statement's locks has expired, and another server has removed it. */
   public void checkLocks() throws IOException {
     for (FileSystemLock lock : held) {
       lock.checkStillHeld();
@@ -180,7 +180,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /** Cancels an operation if it is waiting for a lock. */
-  public static void cancel(String operation) {
+  public static void cancelLockWait(String operation) {
     for (Thread thread : WAITING.keySet()) {
       WAITING.computeIfPresent(
           thread, (it, waits) -> waits.equals(operation) ? interrupt(it) : waits);
@@ -351,7 +351,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     void run() throws IOException, InterruptedException;
   }
 
-  /** Runs a blocking action, and lets {@link #cancel} interrupt it. */
+  /** Runs a blocking action, and lets {@link #cancelLockWait} interrupt it. */
   private static void await(Wait wait) {
     Thread thread = Thread.currentThread();
     String operation = DriverContext.operationId();

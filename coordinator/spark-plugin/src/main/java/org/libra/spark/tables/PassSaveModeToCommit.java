@@ -75,8 +75,8 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether the output folder holds only the temporary files of unfinished jobs, and would
-   * make Spark refuse or skip the write.
+   * Returns whether Spark would refuse or skip the write only because unfinished jobs have files in
+   * the output folder.
    */
   private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {

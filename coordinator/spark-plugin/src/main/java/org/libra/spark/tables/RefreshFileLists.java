@@ -101,7 +101,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     Version version = TableVersions.of(node, session);
     // Mark the file list as valid for this table version only if the version is older than the
     // operation. A newer version may come from a write that the listing has missed.
-    if (version != null && version.isOlderThan(DriverContext.operationStart())) {
+    if (version != null && version.isOlderThan(DriverContext.operationStartNanos())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
     } else {
@@ -127,8 +127,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     String wanted = version == null ? request() : version.name();
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      // Skip the refresh if the list was made for this version or request. An empty id identifies
-      // neither, so it never matches.
+      // Skip the refresh if the list was made for this version or request. Always refresh if
+      // there is neither a version nor a request id.
       if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
         return node;
       }
@@ -178,8 +178,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether REFRESH TABLE or {@code catalog.refreshTable} is processing this plan. The call
-   * stack is inspected, because the latter has no command node.
+   * Returns whether REFRESH TABLE or {@code catalog.refreshTable} is processing this plan. It
+   * inspects the call stack, because {@code catalog.refreshTable} has no node in the plan.
    */
   private static boolean isRefreshTable() {
     return CallStack.isInRefreshTable();

@@ -57,8 +57,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
       new MapMaker().weakKeys().makeMap();
 
   /**
-   * Maps each canonicalized plan that a batch program has cached to the fingerprints that its
-   * source files had when {@code cache()} was called.
+   * The fingerprints of the source files at the time when a batch program called {@code cache()}.
+   * The key is the canonicalized plan.
    */
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = BoundedMaps.withMaxSize(100);
 
@@ -89,8 +89,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // A batch program can fill the cache through a DataFrame that is already planned, and then this
-    // rule does not run. So fingerprint the source files now, during cache().
+    // Fingerprint the source files now, during cache(). There may be no later chance: this rule
+    // does not run if a batch program fills the cache through an already planned DataFrame.
     if (DriverContext.requestId().isEmpty()
         && !isRebuilding()
         && CallStack.isAddingQueryToCache()) {

@@ -7,7 +7,7 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.usage.Operations;
+import org.libra.spark.usage.OperationTracker;
 
 /** The read-write locks of this server, by name. An unused lock takes no memory. */
 public final class TableLocks {
@@ -48,7 +48,8 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     public void take() {
-      try (Operations.LockWaitScope wait = Operations.beginLockWait(name, () -> table.holders)) {
+      try (OperationTracker.LockWaitScope wait =
+          OperationTracker.beginLockWait(name, () -> table.holders)) {
         lock().lock();
       }
       table.holders.add(operation);
@@ -56,7 +57,8 @@ public final class TableLocks {
 
     @SuppressWarnings("try")
     void takeUnlessInterrupted() throws InterruptedException {
-      try (Operations.LockWaitScope wait = Operations.beginLockWait(name, () -> table.holders)) {
+      try (OperationTracker.LockWaitScope wait =
+          OperationTracker.beginLockWait(name, () -> table.holders)) {
         lock().lockInterruptibly();
       }
       table.holders.add(operation);

@@ -38,7 +38,7 @@ public final class TableSettings {
    * Makes the commit protocols and {@code spark.libra.allWritersUsePlugin} static settings, which
    * no session can change.
    */
-  public static void registerKeys() {
+  public static void registerStaticKeys() {
     SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL);
     SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL);
     SQLConf.registerStaticConfigKey(ALL_WRITERS);

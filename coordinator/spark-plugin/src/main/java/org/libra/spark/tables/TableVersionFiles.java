@@ -48,8 +48,8 @@ final class TableVersionFiles {
   }
 
   /**
-   * Returns the version markers of every versioned table at or above this folder. Parent folders
-   * are searched because the folder may be a partition.
+   * Returns the version markers of each table that contains this folder. The folder may be a
+   * partition, so its parents are searched too.
    */
   static List<TableVersionFiles> around(Path folder, Configuration conf) throws IOException {
     List<TableVersionFiles> all = new ArrayList<>();

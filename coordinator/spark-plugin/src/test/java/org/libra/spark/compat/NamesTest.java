@@ -95,8 +95,8 @@ class NamesTest {
   @Test
   void sparkHasTheClassesOfThePathSince42() {
     boolean hasPath = !SparkVersion.buildVersion().equals("4.1");
-    assertEquals(hasPath, exists(SessionPath.ENTRY));
-    assertEquals(hasPath, exists(SessionPath.CURRENT_SCHEMA));
+    assertEquals(hasPath, exists(SqlSearchPath.ENTRY));
+    assertEquals(hasPath, exists(SqlSearchPath.CURRENT_SCHEMA));
   }
 
   /** Returns the values of one type in the constants of a class, also those inside of sets. */

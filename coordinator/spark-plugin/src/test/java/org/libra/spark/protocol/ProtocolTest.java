@@ -32,7 +32,7 @@ class ProtocolTest {
       Map.ofEntries(
           entry("application-report", ApplicationMessages.Report.class),
           entry("application-response", ApplicationMessages.Response.class),
-          entry("batch-log-length", BatchMessages.LogLength.class),
+          entry("batch-log-length", BatchMessages.LogUploadResponse.class),
           entry("batch-report", BatchMessages.Report.class),
           entry("batch-response", BatchMessages.Response.class),
           entry("caller", CallerInfo.class),
@@ -43,9 +43,9 @@ class ProtocolTest {
           entry("profile", ProfileReport.class),
           entry("session-changes", SessionMessages.Changes.class),
           entry("session-changes-request", SessionMessages.ChangesRequest.class),
-          entry("session-not-restored", SessionMessages.NotRestored.class),
-          entry("session-open", SessionMessages.Open.class),
-          entry("state", StateUpdate.class));
+          entry("session-not-restored", SessionMessages.RestoreFailure.class),
+          entry("session-open", SessionMessages.RestoreRequest.class),
+          entry("state", PoolsAndRightsUpdate.class));
 
   private static ObjectNode example(String name) throws IOException {
     return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());
@@ -87,20 +87,20 @@ class ProtocolTest {
   void keysAndHeadersAreThoseOfTheExample() throws IOException {
     List<String> keys =
         List.of(
-            Protocol.STATE_KEY,
-            Protocol.OPERATIONS_KEY,
+            Protocol.POOLS_AND_RIGHTS_KEY,
+            Protocol.OPERATIONS_REPORT_KEY,
             Protocol.RUNNING_TASKS_KEY,
             Protocol.PROFILE_KEY_PREFIX,
             Protocol.GRANT_REQUESTS_KEY,
             Protocol.GRANT_ANSWER_KEY,
             Protocol.OBJECT_INFO_KEY_PREFIX,
             Protocol.MISSING_RIGHTS_KEY,
-            Protocol.OPEN_SESSION_KEY,
+            Protocol.RESTORE_SESSION_KEY,
             Protocol.SESSION_CHANGES_KEY_PREFIX);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,
-            Protocol.REVISION_HEADER,
+            Protocol.MIN_REVISION_HEADER,
             Protocol.OUTDATED_REVISION_TRAILER,
             Protocol.POOL_HEADER,
             Protocol.USER_HEADER,
@@ -142,8 +142,8 @@ class ProtocolTest {
         new GrantMessages.Answer("1", "", false, List.of()),
         read("{'id': '1', 'error': ''}", GrantMessages.Answer.class));
     assertEquals(
-        new SessionMessages.Open("u", "s", null, false, 0, List.of()),
-        read("{'user': 'u', 'session': 's'}", SessionMessages.Open.class));
+        new SessionMessages.RestoreRequest("u", "s", null, false, 0, List.of()),
+        read("{'user': 'u', 'session': 's'}", SessionMessages.RestoreRequest.class));
     assertEquals(
         new SessionMessages.ChangesRequest("u", "s", 0, null),
         read(
@@ -156,7 +156,7 @@ class ProtocolTest {
         List.of(),
         read(
                 "{'command': [], 'conf': {}, 'environment': {}, 'files': []}",
-                BatchMessages.Command.class)
+                BatchMessages.SubmitCommand.class)
             .initialLogLines());
   }
 

@@ -23,7 +23,7 @@ import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.sparkproject.connect.protobuf.ByteString;
 
 class GrantsTest {
@@ -47,8 +47,8 @@ class GrantsTest {
     return Caller.of(name, Json.read(info.toString(), CallerInfo.class));
   }
 
-  private static StateUpdate.Rights rights(String text) throws IOException {
-    return Json.read(json(text).toString(), StateUpdate.Rights.class);
+  private static PoolsAndRightsUpdate.Rights rights(String text) throws IOException {
+    return Json.read(json(text).toString(), PoolsAndRightsUpdate.Rights.class);
   }
 
   private static boolean allow(Caller caller, Right right, Securable object) {
@@ -63,7 +63,7 @@ class GrantsTest {
 
   @AfterEach
   void forget() {
-    Grants.update(StateUpdate.Rights.OFF);
+    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
   }
 
   @Test

@@ -21,7 +21,7 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import scala.runtime.BoxedUnit;
 
 /** How long the checks of rights take, measured around them while Spark plans queries. */
@@ -51,8 +51,8 @@ class RightsClockTest {
 
   @AfterEach
   void forget() {
-    Grants.update(StateUpdate.Rights.OFF);
-    Caller.set(null);
+    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
+    Caller.setCurrent(null);
   }
 
   @Test
@@ -61,7 +61,7 @@ class RightsClockTest {
       session.sql("CREATE TABLE orders (id INT, price INT) USING parquet");
       session.sql("CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 5");
       Grants.update(grants());
-      Caller.set(Caller.of("bob", CallerInfo.PLAIN_USER));
+      Caller.setCurrent(Caller.of("bob", CallerInfo.PLAIN_USER));
       warmUp(session);
       checks = 0;
       long began = System.nanoTime();
@@ -100,7 +100,7 @@ class RightsClockTest {
     return millis;
   }
 
-  private static StateUpdate.Rights grants() {
+  private static PoolsAndRightsUpdate.Rights grants() {
     List<GrantMessages.Grant> grants = new ArrayList<>();
     for (int i = 0; i < GRANTS; i++) {
       String table = i == 0 ? "orders" : i == 1 ? "cheap" : "table" + i / 10;
@@ -111,7 +111,7 @@ class RightsClockTest {
               List.of("spark_catalog", "default", table),
               i < 2 ? "bob" : "user" + i % 10));
     }
-    return new StateUpdate.Rights("ON", grants, List.of());
+    return new PoolsAndRightsUpdate.Rights("ON", grants, List.of());
   }
 
   private SparkSession start(Path folder) {

@@ -69,7 +69,8 @@ class SessionStatesTest {
   }
 
   private static String sendOpen(JsonNode request) throws IOException {
-    return SessionStates.restoreAndTrack(Json.read(request.toString(), SessionMessages.Open.class));
+    return SessionStates.restoreAndTrack(
+        Json.read(request.toString(), SessionMessages.RestoreRequest.class));
   }
 
   private static SparkSession session(String id) {
@@ -108,7 +109,7 @@ class SessionStatesTest {
       ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
       request.getUserContextBuilder().setUserId("ann");
       request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(sql);
-      SessionStates.recordOrRefuse(request.build());
+      SessionStates.recordAndCheckIfMoving(request.build());
       session(one).sql(sql).collectAsList();
       changes(one, 0);
     }
@@ -139,7 +140,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().setCommand(command);
-    SessionStates.recordOrRefuse(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build());
     session.sql(sql).createOrReplaceTempView(name);
     changes(one, 0);
   }
@@ -205,7 +206,7 @@ class SessionStatesTest {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(files);
-    SessionStates.recordOrRefuse(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build());
     session.sql(files);
     SparkSession moved = move();
     assertEquals("[2]", rows(session, "SELECT * FROM frame"));
@@ -504,7 +505,7 @@ class SessionStatesTest {
     ReleaseSessionRequest.Builder request =
         ReleaseSessionRequest.newBuilder().setSessionId(session);
     request.getUserContextBuilder().setUserId("ann");
-    SessionStates.recordOrRefuse(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build());
   }
 
   /** Uploads ten bytes. */
@@ -512,7 +513,7 @@ class SessionStatesTest {
     AddArtifactsRequest.Builder request = AddArtifactsRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getBeginChunkBuilder().setName(name);
-    SessionStates.recordOrRefuse(request.build());
+    SessionStates.recordAndCheckIfMoving(request.build());
     Path file = Files.writeString(folder.resolve("data"), "0123456789");
     SparkConnectService$.MODULE$
         .sessionManager()

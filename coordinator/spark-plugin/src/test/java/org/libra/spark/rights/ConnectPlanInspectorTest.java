@@ -14,10 +14,10 @@ import org.sparkproject.connect.protobuf.TextFormat;
 /**
  * Each row is a plan as a client sends it, and the rights that it needs before Spark analyzes it.
  */
-class ClientPlansTest {
+class ConnectPlanInspectorTest {
   private static String rightsOf(Plan plan) {
     String rights =
-        ClientPlans.needs(plan, Caller.ANONYMOUS).stream()
+        ConnectPlanInspector.needs(plan, Caller.ANONYMOUS).stream()
             .map(right -> (right.right() + " " + right.object()).strip())
             .collect(Collectors.joining(", "));
     return rights.isEmpty() ? "-" : rights;

@@ -47,7 +47,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * operator. So this listener records the metrics that each stage changes. Each operator has metrics
  * of its own, which links it to its stages.
  */
-public final class Profiles extends SparkListener {
+public final class ProfileCollector extends SparkListener {
 
   /**
    * How many operations and stages are remembered. By default, Spark itself keeps only 1,000 plans
@@ -65,11 +65,11 @@ public final class Profiles extends SparkListener {
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
       BoundedMaps.withMaxSize(MAX_KEPT);
 
-  private Profiles() {}
+  private ProfileCollector() {}
 
   /** Starts to collect profiles. Call this once for each SparkContext. */
   public static void startListening(SparkContext context) {
-    context.listenerBus().addToQueue(new Profiles(), Operations.QUEUE);
+    context.listenerBus().addToQueue(new ProfileCollector(), OperationTracker.QUEUE);
   }
 
   @Override
@@ -78,7 +78,7 @@ public final class Profiles extends SparkListener {
       SparkListenerSQLExecutionStart start = (SparkListenerSQLExecutionStart) event;
       if (start.jobGroupId().isDefined()) {
         Set<Long> added = Set.of(start.executionId());
-        PLANS.merge(start.jobGroupId().get(), added, Profiles::union);
+        PLANS.merge(start.jobGroupId().get(), added, ProfileCollector::union);
       }
     }
   }

@@ -6,7 +6,7 @@ import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 
 /** The summed resource usage of a set of tasks. This class is not thread-safe. */
-public final class Usage {
+public final class TaskUsage {
   long coreMs;
   long readBytes;
   long writtenBytes;
@@ -16,8 +16,8 @@ public final class Usage {
   long failedTasks;
 
   /** Returns what an ended task has consumed. */
-  public static Usage of(SparkListenerTaskEnd event, int coresPerTask) {
-    Usage usage = new Usage();
+  public static TaskUsage of(SparkListenerTaskEnd event, int coresPerTask) {
+    TaskUsage usage = new TaskUsage();
     TaskMetrics metrics = event.taskMetrics();
     if (metrics != null) {
       usage.coreMs = metrics.executorRunTime() * coresPerTask;
@@ -32,8 +32,8 @@ public final class Usage {
   }
 
   /** Returns what a running task has reported so far. */
-  static Usage of(Iterable<AccumulableInfo> metrics) {
-    Usage usage = new Usage();
+  static TaskUsage of(Iterable<AccumulableInfo> metrics) {
+    TaskUsage usage = new TaskUsage();
     for (AccumulableInfo metric : metrics) {
       Object value = metric.update().getOrElse(() -> 0L);
       long amount = value instanceof Long ? (Long) value : 0;
@@ -48,7 +48,7 @@ public final class Usage {
     return usage;
   }
 
-  public void add(Usage other) {
+  public void add(TaskUsage other) {
     coreMs += other.coreMs;
     readBytes += other.readBytes;
     writtenBytes += other.writtenBytes;

@@ -8,14 +8,14 @@ import java.util.TreeMap;
 import org.junit.jupiter.api.Test;
 import org.libra.spark.protocol.OperationsReport;
 
-class OperationsTest {
+class OperationTrackerTest {
   /** A node of Libra, which asks for what has changed since its last call. */
   private static final class Node {
-    private long since = Operations.changedSince(0, Map.of()).nextCursor();
+    private long since = OperationTracker.reportChangesSince(0, Map.of()).nextCursor();
 
     /** The operations in the answer, with their running tasks. */
     Map<String, Integer> ask(Map<String, Integer> tasks) {
-      OperationsReport answer = Operations.changedSince(since, tasks);
+      OperationsReport answer = OperationTracker.reportChangesSince(since, tasks);
       since = answer.nextCursor();
       Map<String, Integer> found = new TreeMap<>();
       answer.operations().forEach((id, operation) -> found.put(id, operation.runningTasks()));
@@ -28,7 +28,7 @@ class OperationsTest {
     Node first = new Node();
     Node second = new Node();
     for (String id : List.of("a", "b", "c", "a")) {
-      Operations.recordMissingRights(id, List.of());
+      OperationTracker.recordMissingRights(id, List.of());
     }
     assertEquals(Map.of("a", 0, "b", 2, "c", 0), first.ask(Map.of("b", 2)));
     assertEquals(Map.of("a", 0, "b", 2, "c", 0), second.ask(Map.of("b", 2)));

@@ -25,13 +25,13 @@ import org.sparkproject.connect.protobuf.Message;
  *
  * <p>Messages and fields are looked up by name, because older Spark versions lack some of them.
  */
-public final class ClientPlans {
+public final class ConnectPlanInspector {
   /** The limits for nesting depth and size of a decompressed plan. They equal Spark's defaults. */
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
 
-  private ClientPlans() {}
+  private ConnectPlanInspector() {}
 
   /**
    * Returns the plan, decompressed if necessary.

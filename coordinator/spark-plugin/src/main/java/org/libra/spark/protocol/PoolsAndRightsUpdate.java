@@ -5,9 +5,10 @@ import java.util.List;
 /**
  * The pools and rights that a coordinator pushes to this server.
  *
- * @param revision the time and the log index of the last change, joined by a dash
+ * @param revision identifies the last change, as {@code TIME-INDEX}: its time and its Raft log
+ *     index
  */
-public record StateUpdate(String revision, List<Pool> pools, Rights rights) {
+public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rights) {
   /**
    * A pool of Spark's scheduler.
    *

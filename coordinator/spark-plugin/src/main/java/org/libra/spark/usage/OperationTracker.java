@@ -38,7 +38,7 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>The lock of this class protects all operations.
  */
-public final class Operations extends SparkListener {
+public final class OperationTracker extends SparkListener {
   private static final int MAX_OPERATIONS = 100_000;
 
   /** The maximum number of missing rights that are recorded for one operation. */
@@ -76,13 +76,13 @@ public final class Operations extends SparkListener {
 
   private final int coresPerTask;
 
-  private Operations(SparkContext context) {
+  private OperationTracker(SparkContext context) {
     coresPerTask = context.conf().getInt("spark.task.cpus", 1);
   }
 
   /** Starts to track operations. Call this once for each SparkContext. */
   public static void startListening(SparkContext context) {
-    context.listenerBus().addToQueue(new Operations(context), QUEUE);
+    context.listenerBus().addToQueue(new OperationTracker(context), QUEUE);
   }
 
   @Override
@@ -100,7 +100,7 @@ public final class Operations extends SparkListener {
   public void onTaskStart(SparkListenerTaskStart event) {
     String operation = stages.get(event.stageId());
     if (operation != null) {
-      Task task = new Task(System.nanoTime(), new Usage());
+      Task task = new Task(System.nanoTime(), new TaskUsage());
       change(operation, it -> it.running.put(event.taskInfo().taskId(), task));
     }
   }
@@ -109,7 +109,7 @@ public final class Operations extends SparkListener {
   public void onTaskEnd(SparkListenerTaskEnd event) {
     String operation = stages.get(event.stageId());
     if (operation != null) {
-      Usage usage = Usage.of(event, coresPerTask);
+      TaskUsage usage = TaskUsage.of(event, coresPerTask);
       change(operation, it -> it.taskEnded(event.taskInfo().taskId(), usage));
     }
   }
@@ -121,7 +121,7 @@ public final class Operations extends SparkListener {
         CollectionConverters.asJava(event.accumUpdates())) {
       String operation = stages.get((Integer) task._2());
       if (operation != null) {
-        Usage usage = Usage.of(CollectionConverters.asJava(task._4()));
+        TaskUsage usage = TaskUsage.of(CollectionConverters.asJava(task._4()));
         change(operation, it -> it.taskRuns((Long) task._1(), usage));
       }
     }
@@ -196,8 +196,8 @@ public final class Operations extends SparkListener {
    *
    * @param since the {@code nextCursor} of that report; 0 for all operations
    */
-  public static OperationsReport changedSince(long since, SparkContext context) {
-    return changedSince(since, runningTasks(context));
+  public static OperationsReport reportChangesSince(long since, SparkContext context) {
+    return reportChangesSince(since, runningTasks(context));
   }
 
   /**
@@ -205,7 +205,7 @@ public final class Operations extends SparkListener {
    *
    * @param tasks the number of running tasks by operation id
    */
-  static synchronized OperationsReport changedSince(long since, Map<String, Integer> tasks) {
+  static synchronized OperationsReport reportChangesSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
     // Report all operations if the cursor is ahead of this server's counter, because another server
     // process must have issued that cursor.
@@ -257,11 +257,11 @@ public final class Operations extends SparkListener {
   }
 
   /** A running task, with the time when it was first seen and what it has consumed so far. */
-  private record Task(long startedAt, Usage usage) {}
+  private record Task(long startedAt, TaskUsage usage) {}
 
   private static final class Operation {
     private final String id;
-    private final Usage ended = new Usage();
+    private final TaskUsage ended = new TaskUsage();
     private final Map<Long, Task> running = new HashMap<>();
     private int runningTasks;
     private final Set<String> reads = new TreeSet<>();
@@ -318,11 +318,11 @@ public final class Operations extends SparkListener {
       newer = null;
     }
 
-    void taskRuns(long task, Usage usage) {
+    void taskRuns(long task, TaskUsage usage) {
       running.computeIfPresent(task, (id, known) -> new Task(known.startedAt(), usage));
     }
 
-    void taskEnded(long task, Usage usage) {
+    void taskEnded(long task, TaskUsage usage) {
       running.remove(task);
       ended.add(usage);
     }
@@ -345,7 +345,7 @@ public final class Operations extends SparkListener {
         // have dropped their end events.
         running.clear();
       }
-      Usage usage = new Usage();
+      TaskUsage usage = new TaskUsage();
       usage.add(ended);
       long now = System.nanoTime();
       for (Task task : running.values()) {

@@ -14,11 +14,11 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>This class uses reflection, because Spark 4.1 has no search path.
  */
-public final class SessionPath {
+public final class SqlSearchPath {
   static final String ENTRY = CatalogManager.class.getName() + "$LiteralPathEntry";
   static final String CURRENT_SCHEMA = CatalogManager.class.getName() + "$CurrentSchemaEntry$";
 
-  private SessionPath() {}
+  private SqlSearchPath() {}
 
   /**
    * Returns the session's SQL search path as a list of multi-part schema names; null if the session

@@ -28,10 +28,10 @@ import scala.collection.immutable.Map$;
  * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock
  * the original owner out.
  */
-public final class KeepOwner extends Rule<LogicalPlan> {
+public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
   private final SparkSession session;
 
-  public KeepOwner(SparkSession session) {
+  public KeepOwnerOnReplace(SparkSession session) {
     this.session = session;
   }
 

@@ -18,13 +18,13 @@ import org.apache.spark.api.plugin.PluginContext;
  * Forwards an executor's stdout, stderr and logged warnings to the Spark driver, which prints them
  * into the batch's log. The executor's own log files still get everything.
  */
-public final class ExecutorOutput {
+public final class ExecutorOutputForwarder {
   /** The prefix of each line that an executor sends. */
   static final String PREFIX = "[executor ";
 
   /**
-   * Maximum size of what one executor sends. More would push the program's own output out of the
-   * log.
+   * The maximum number of bytes that one executor forwards. The batch's log has a size limit, and
+   * must keep room for the program's own output.
    */
   private static final long MAX_BYTES = 1 << 20;
 
@@ -33,7 +33,7 @@ public final class ExecutorOutput {
   private final PluginContext plugin;
   private final AtomicLong sentBytes = new AtomicLong();
 
-  public ExecutorOutput(PluginContext plugin) {
+  public ExecutorOutputForwarder(PluginContext plugin) {
     this.plugin = plugin;
   }
 

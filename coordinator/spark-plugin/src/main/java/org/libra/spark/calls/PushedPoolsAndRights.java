@@ -2,15 +2,15 @@ package org.libra.spark.calls;
 
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.protocol.StateUpdate;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
 
 /**
  * The pools and rights that Libra has pushed to this server, with their revision.
  *
- * <p>Each statement names the revision that it relies on. If the server has an older one, it
+ * <p>Each statement carries the minimum revision that it needs. A server with an older revision
  * refuses the statement. Libra then pushes the current state, and sends the statement again.
  */
-public final class PushedState {
+public final class PushedPoolsAndRights {
   /**
    * A position in the coordinators' Raft log. Revisions are ordered by clock, then by index.
    *
@@ -41,7 +41,7 @@ public final class PushedState {
   /** The SparkContext in which the pools were last installed. */
   private static volatile SparkContext context;
 
-  private PushedState() {}
+  private PushedPoolsAndRights() {}
 
   /**
    * Returns true if Libra must push its state again: this server's revision is older than the
@@ -55,7 +55,7 @@ public final class PushedState {
    * Applies a pushed state, unless this server already has a later one. Returns the revision that
    * the server has now.
    */
-  static synchronized String update(StateUpdate state, SparkContext currentContext) {
+  static synchronized String update(PoolsAndRightsUpdate state, SparkContext currentContext) {
     Revision sent = Revision.parse(state.revision());
     if (context != currentContext || revision.isBefore(sent)) {
       SchedulerPools.update(state.pools(), currentContext);
