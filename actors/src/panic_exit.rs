@@ -11,7 +11,7 @@ use futures::future::lazy;
 use crate::failpoint;
 
 /// Exit code of the process. Rust's own code for a panic.
-const EXIT_PANIC: i32 = 101;
+pub const EXIT_PANIC: i32 = 101;
 
 /// Runs a task that lives as long as its node, and that no actor supervises. If the task panics, logs `name` and ends
 /// the process. `name` is also a fail point at the start of the task.

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use libra_actors::panic_exit::EXIT_PANIC;
 use libra_cli::EXIT_USAGE;
 use libra_raft::FATAL_EXIT_STATUS;
 
@@ -26,7 +27,7 @@ pub(super) enum Outcome {
 impl Outcome {
     /// Judges how a coordinator process has ended. `exit_code` is `None` if a signal ended the process.
     /// `was_registered`: whether the coordinator had joined its cluster. A coordinator that exits before it has
-    /// joined, for example because a port is in use, is not restarted.
+    /// joined, for example because a port is in use, is not restarted. A panic is always a crash.
     pub(super) fn of(
         exit_code: Option<i32>,
         signal: Option<i32>,
@@ -39,7 +40,8 @@ impl Outcome {
             (None, signal) => signal_exit_code(signal.unwrap_or_default()),
         };
         let is_final = [0, i32::from(EXIT_USAGE), FATAL_EXIT_STATUS].contains(&i32::from(code));
-        if was_stopped || (signal.is_none() && (is_final || !was_registered)) {
+        let is_crash = signal.is_some() || exit_code == Some(EXIT_PANIC);
+        if was_stopped || (!is_crash && (is_final || !was_registered)) {
             Self::Planned(code)
         } else {
             Self::Crashed(code)
@@ -94,6 +96,10 @@ mod tests {
         assert_eq!(
             Outcome::of(Some(1), None, false, false),
             Outcome::Planned(1)
+        );
+        assert_eq!(
+            Outcome::of(Some(101), None, false, false),
+            Outcome::Crashed(101)
         );
         assert_eq!(
             Outcome::of(None, Some(9), false, false),

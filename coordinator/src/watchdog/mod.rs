@@ -128,6 +128,12 @@ impl Coordinator {
         let mut is_open = true;
         loop {
             tokio::select! {
+                // Read what the coordinator has sent before its end.
+                biased;
+                line = lines.next_line(), if is_open => match line {
+                    Ok(Some(line)) => boot = BootInfo::parse(&line).or(boot),
+                    Ok(None) | Err(_) => is_open = false,
+                },
                 status = self.process.wait() => {
                     return Ok(Exit {
                         status: status?,
@@ -140,10 +146,6 @@ impl Coordinator {
                     // An error means that the process is about to end.
                     let _ = writer.write_u8(signal).await;
                 }
-                line = lines.next_line(), if is_open => match line {
-                    Ok(Some(line)) => boot = BootInfo::parse(&line).or(boot),
-                    Ok(None) | Err(_) => is_open = false,
-                },
             }
         }
     }
