@@ -103,6 +103,14 @@ impl SparkBuilder {
         self
     }
 
+    /// Installs this jar in place of the plug-in of the source tree.
+    #[must_use]
+    pub fn with_plugin_jar(self, jar: &Path) -> Self {
+        self.without_plugin()
+            .class_path(jar)
+            .conf(INTERCEPTORS, "org.libra.spark.PoolInterceptor")
+    }
+
     /// Leaves Libra's plug-in out again.
     #[must_use]
     pub fn without_plugin(mut self) -> Self {
@@ -125,9 +133,7 @@ impl SparkBuilder {
     pub async fn start_in(mut self, home: PathBuf) -> Result<SparkServer> {
         let dir = tempfile::tempdir()?;
         if self.has_plugin {
-            self = self
-                .class_path(&build_plugin(dir.path())?)
-                .conf(INTERCEPTORS, "org.libra.spark.PoolInterceptor");
+            self = self.with_plugin_jar(&build_plugin(dir.path())?);
         }
         if !self.class_path.is_empty() {
             let entries = std::env::join_paths(&self.class_path)?;

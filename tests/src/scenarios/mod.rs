@@ -9,6 +9,7 @@ mod applications;
 pub mod batches;
 mod cancel;
 mod cluster;
+mod compare;
 mod connect;
 mod kill;
 mod lost_servers;
@@ -36,6 +37,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<batches::Batches>("batches"),
     entry::<cancel::Cancel>("cancel"),
     entry::<cluster::Cluster>("cluster"),
+    entry::<compare::Compare>("compare"),
     entry::<connect::Connect>("connect"),
     entry::<kill::Kill>("kill"),
     entry::<lost_servers::LostServers>("lost-servers"),

@@ -4,6 +4,7 @@ mod applications;
 mod batches;
 mod browser;
 mod catalog;
+mod compare;
 mod connect;
 mod exactly_once;
 mod failover;

@@ -4,6 +4,7 @@ See `users.py` for the arguments. One more follows: the number of revocations un
 statements whose missing rights are reported.
 """
 
+import contextlib
 import getpass
 import os
 import re
@@ -193,6 +194,18 @@ def who_replaces_a_table_does_not_change_its_owner():
     USERS["bob"][0]("CREATE OR REPLACE VIEW latest AS SELECT 2 AS n")
     assert ("alice", "OWN", "TABLE") not in [row[:3] for row in admin("SHOW GRANTS ON latest")]
     assert ("alice", "OWN", "TABLE") in [row[:3] for row in shown["latest"]]
+    for change, owner in [
+        ("SET TBLPROPERTIES ('about' = 'it')", "alice"),
+        ("AS SELECT * FROM altered", "alice"),  # fails: the view would read itself
+        ("AS SELECT 3 AS n", "bob"),
+        ("WITH SCHEMA EVOLUTION", "bob"),
+    ]:
+        admin("DROP VIEW IF EXISTS altered")
+        alice("CREATE VIEW altered AS SELECT 1 AS n")
+        admin("GRANT OWN ON altered TO GROUP analysts")
+        with contextlib.suppress(RuntimeError):
+            USERS["bob"][0](f"ALTER VIEW altered {change}")
+        assert (owner, "OWN", "TABLE") in [row[:3] for row in admin("SHOW GRANTS ON altered")], change
 
 
 def a_refusal_names_the_grant_and_is_collected():

@@ -1,7 +1,16 @@
 package org.libra.spark.rights;
 
 import java.util.concurrent.Callable;
+import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.execution.command.AlterTableSetPropertiesCommand;
+import org.apache.spark.sql.execution.command.AlterTableUnsetPropertiesCommand;
+import org.apache.spark.sql.execution.command.AlterViewAsCommand;
+import org.apache.spark.sql.execution.command.AlterViewSchemaBindingCommand;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.CallStack;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.analysis.PersistedView$;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
@@ -27,6 +36,9 @@ import scala.collection.immutable.Map$;
  *
  * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock
  * the original owner out.
+ *
+ * <p>A view runs with its owner's rights. So a user who replaces it or changes what it reads
+ * becomes its owner, unless that user is an administrator.
  */
 public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -45,6 +57,10 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
           ? plan
           : save.copy(CaseClass.copy(table, "owner", owner), save.mode(), save.query());
     }
+    TableIdentifier view = redefinedView(plan);
+    if (view != null && wouldGainRights() && !CallStack.isInExplain()) {
+      return withCallerAsOwner(view, plan);
+    }
     String owner = ownerOfReplaced(plan);
     if (owner == null || owner.equals(CurrentUserContext.getCurrentUser())) {
       return plan;
@@ -60,16 +76,70 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
   }
 
+  private static boolean wouldGainRights() {
+    return Grants.current().isCheckedFor(Caller.current()) && !Caller.current().isAdmin();
+  }
+
+  /** Returns the stored view whose meaning an ALTER VIEW changes; null if there is none. */
+  private TableIdentifier redefinedView(LogicalPlan plan) {
+    TableIdentifier view = null;
+    if (plan instanceof AlterViewAsCommand alter) {
+      view = alter.name();
+    } else if (plan instanceof AlterViewSchemaBindingCommand alter) {
+      view = alter.name();
+    } else if (plan instanceof AlterTableSetPropertiesCommand alter && alter.isView()) {
+      view = hasViewProperty(alter.properties().keys()) ? alter.tableName() : null;
+    } else if (plan instanceof AlterTableUnsetPropertiesCommand alter && alter.isView()) {
+      view = hasViewProperty(alter.propKeys()) ? alter.tableName() : null;
+    }
+    return view == null || session.sessionState().catalog().isTempView(view) ? null : view;
+  }
+
+  /** Spark keeps the current schema and the settings of a view in its properties. */
+  private static boolean hasViewProperty(scala.collection.Iterable<String> keys) {
+    return keys.exists(key -> key.startsWith(CatalogTable.VIEW_PREFIX()));
+  }
+
+  /** Returns a command that makes the caller the view's owner, and then alters the view. */
+  private LogicalPlan withCallerAsOwner(TableIdentifier view, LogicalPlan alter) {
+    String owner = find(() -> CatalogLookupResult.ownerOfTable(view, session));
+    String caller = Caller.current().name();
+    if (owner == null || owner.equals(caller)) {
+      return alter;
+    }
+    ExternalCommandRunner runner =
+        (name, options) -> {
+          // The owner changes first, so the new text never runs with the old owner's rights.
+          setOwner(view, caller);
+          boolean isAltered = false;
+          try {
+            Dataset$.MODULE$.ofRows(session, alter);
+            isAltered = true;
+            return new String[0];
+          } finally {
+            if (!isAltered) {
+              setOwner(view, owner);
+            }
+          }
+        };
+    return new ExternalCommandExecutor(runner, alter.nodeName(), Map$.MODULE$.empty());
+  }
+
+  private void setOwner(TableIdentifier view, String owner) {
+    SessionCatalog catalog = session.sessionState().catalog();
+    try {
+      catalog.alterTable(CaseClass.copy(catalog.getTableRawMetadata(view), "owner", owner));
+    } catch (AnalysisException dropped) {
+      throw Errors.throwUnchecked(dropped);
+    }
+  }
+
   /** Returns the owner of the table or view that a command replaces; null if there is none. */
   private String ownerOfReplaced(LogicalPlan plan) {
     if (plan instanceof CreateViewCommand view
         && view.replace()
         && view.viewType() == PersistedView$.MODULE$) {
-      // Prevent privilege escalation: a view runs with its owner's rights, so a non-administrator
-      // who replaces it must become its owner.
-      boolean wouldGainRights =
-          Grants.current().isCheckedFor(Caller.current()) && !Caller.current().isAdmin();
-      return wouldGainRights
+      return wouldGainRights()
           ? null
           : find(() -> CatalogLookupResult.ownerOfTable(view.name(), session));
     }

@@ -1,0 +1,116 @@
+//! Shows that the generator finds faults: three that users have reported are put back into a copy of the plug-in.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use super::{Check, Servers};
+use crate::report::Report;
+
+const PLUGIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/spark-plugin");
+
+/// A fault, and how to undo its cure.
+struct Fault {
+    name: &'static str,
+    found_by: Check,
+    /// The sequence that shows this fault has this text. The generator is not told.
+    shown_with: &'static str,
+    /// A file of the package `org.libra.spark`, a text in it, and what replaces the text.
+    edits: &'static [[&'static str; 3]],
+}
+
+const FAULTS: [Fault; 3] = [
+    Fault {
+        name: "an OVERWRITE empties its table",
+        found_by: Check::Writes,
+        shown_with: "mapreduce.fileoutputcommitter.algorithm.version",
+        edits: &[[
+            "JobFolderCommitProtocol.java",
+            "conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);",
+            "",
+        ]],
+    },
+    Fault {
+        name: "a cached table misses the write of another server",
+        found_by: Check::Reads,
+        shown_with: "cache",
+        edits: &[[
+            "tables/RefreshStaleCacheEntries.java",
+            "cache.isEmpty() || isRebuilding()",
+            "cache != null || isRebuilding()",
+        ]],
+    },
+    Fault {
+        name: "a view that builds on its earlier definition has other rows after a move",
+        found_by: Check::Moves,
+        shown_with: "createorreplacetempview",
+        edits: &[
+            [
+                "session/SessionCalls.java",
+                "readsPredecessor |= view.equalsIgnoreCase(name);",
+                "",
+            ],
+            [
+                "session/SessionState.java",
+                "objects.compare(entry.kind(), entry.name(), call.fingerprint());",
+                "",
+            ],
+        ],
+    },
+];
+
+/// Runs each check until its first difference, at most as long as in a full run.
+pub(super) async fn find_each(seed: u64, report: &mut Report) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let jar = folder.path().join("libra-spark.jar");
+    build_with_faults(folder.path(), &jar)?;
+    let mut servers = Servers::start(false, Some(&jar)).await?;
+    for fault in &FAULTS {
+        let (counted, count, _) = fault.found_by.size();
+        let arguments = format!("--seed {seed} --count {count} --first-difference");
+        let outcome = servers.run(fault.found_by, &arguments).await?;
+        let needed = outcome.counts.get(counted).copied().unwrap_or_default();
+        let mut differences = outcome.differences.iter();
+        match differences.find(|it| it.to_lowercase().contains(fault.shown_with)) {
+            Some(found) => report.note(format!(
+                "found after {needed} {counted}: {}\n{found}\n",
+                fault.name
+            )),
+            None => report.broken(format!(
+                "not found: {}; but {:?}",
+                fault.name, outcome.differences
+            )),
+        }
+    }
+    Ok(())
+}
+
+fn build_with_faults(folder: &Path, jar: &Path) -> Result<()> {
+    let mut copy = Command::new("cp");
+    copy.args([
+        "-r",
+        &format!("{PLUGIN}/src"),
+        &format!("{PLUGIN}/build.sh"),
+    ]);
+    ensure!(
+        copy.arg(folder).status()?.success(),
+        "the plug-in was not copied"
+    );
+    for [file, cure, fault] in FAULTS.iter().flat_map(|fault| fault.edits) {
+        let file = folder.join("src/main/java/org/libra/spark").join(file);
+        let source = std::fs::read_to_string(&file)?;
+        ensure!(
+            source.contains(cure),
+            "{} no longer has `{cure}`",
+            file.display()
+        );
+        std::fs::write(&file, source.replace(cure, fault))?;
+    }
+    let built = Command::new("sh")
+        .arg(folder.join("build.sh"))
+        .arg(jar)
+        .status()?;
+    ensure!(built.success(), "the plug-in was not built: {built}");
+    Ok(())
+}

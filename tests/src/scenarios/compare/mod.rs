@@ -1,0 +1,230 @@
+//! Draws sequences of statements, and compares what users get with an oracle. This shows that Libra is never worse than
+//! plain Spark.
+//!
+//! This file starts the processes. The sequences are lines of PySpark, so Python draws and runs them:
+//!
+//! | check | oracle | file |
+//! |---|---|---|
+//! | writes, pairs | Spark without the plug-in | `writes.py` |
+//! | reads | a Spark server that remembers nothing | `reads.py` |
+//! | rights | Libra with rights off | `rights.py` |
+//! | moves | a session that has not moved | `moves.py` |
+//!
+//! **Invariant:** only the differences in `deploy/docs/differences.md` are tolerated.
+
+mod faults;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
+use futures::future::try_join3;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{Options, Scenario};
+use crate::harness::{
+    GroupProcess, Libra, Metastore, SparkBuilder, SparkServer, libra_binary, pyspark,
+    tokens_of_users,
+};
+use crate::report::Report;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/compare/main.py");
+const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+/// Statements that write in a full run. The other checks grow and shrink with `--count`.
+const WRITES: usize = 3_000;
+/// Time limit for one check of a full run.
+const TIME_LIMIT: Duration = Duration::from_hours(3);
+/// The largest share of moves that may end with `LIBRA_SESSION_RESET`.
+const MAX_RESETS_IN_PERCENT: usize = 5;
+
+/// Random statements are compared with plain Spark and other oracles: 3,000 writes (short: two minutes).
+#[derive(Debug, clap::Args)]
+pub(super) struct Compare {
+    /// Runs only these checks.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Check>,
+    /// The number of the first sequence. With the seed, it repeats a sequence that a run has printed.
+    #[arg(long, default_value_t = 0)]
+    sequence: u32,
+    /// Puts three faults of earlier releases back into the plug-in. The run passes if each is found.
+    #[arg(long, conflicts_with = "only")]
+    with_old_faults: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Check {
+    Writes,
+    Pairs,
+    Reads,
+    Rights,
+    Moves,
+}
+
+impl Check {
+    /// The name of what it counts, its count in a full run, and its seconds in a short one.
+    fn size(self) -> (&'static str, usize, u32) {
+        match self {
+            Self::Writes => ("statements that write", WRITES, 30),
+            Self::Pairs => ("pairs of writes at once", 100, 10),
+            Self::Reads => ("reads", 1_000, 15),
+            Self::Rights => ("statements under rights", 1_000, 10),
+            Self::Moves => ("moves", 300, 15),
+        }
+    }
+}
+
+/// The last line that `main.py` prints.
+#[derive(Debug, Deserialize)]
+struct Outcome {
+    counts: BTreeMap<String, usize>,
+    differences: Vec<String>,
+}
+
+impl Scenario for Compare {
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        if self.with_old_faults {
+            return faults::find_each(options.seed, report).await;
+        }
+        let mut checks = Check::value_variants().to_vec();
+        checks.retain(|check| self.only.is_empty() || self.only.contains(check));
+        let count =
+            |check: Check| (check.size().1 * options.count(WRITES, WRITES)).div_ceil(WRITES);
+        // Each seed has one value of `allWritersUsePlugin`. A full run takes the next seed too, and so has both.
+        let seeds = options.seed..options.seed + options.pick(1, 2);
+        for seed in seeds {
+            let mut servers = Servers::start(seed.is_multiple_of(2), None).await?;
+            for &check in &checks {
+                let mut arguments = format!("--seed {seed} --sequence {}", self.sequence);
+                arguments += &format!(" --count {}", count(check).div_ceil(2));
+                if options.short {
+                    arguments += &format!(" --seconds {}", check.size().2);
+                }
+                let outcome = servers.run(check, &arguments).await?;
+                for (name, count) in outcome.counts {
+                    report.add(name, count);
+                }
+                for difference in outcome.differences {
+                    // A note is printed whole.
+                    report.note(format!("--seed {seed}, {difference}\n"));
+                    report.broken(difference.lines().next().unwrap_or_default());
+                }
+            }
+        }
+        for &check in &checks {
+            report.require(check.size().0, options.pick(1, count(check)));
+        }
+        let resets = report.count("moves that ended in a reset");
+        if !options.short && 100 * resets > MAX_RESETS_IN_PERCENT * report.count("moves") {
+            report.broken(format!(
+                "more than {MAX_RESETS_IN_PERCENT} % of the moves have ended in a reset"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Two Spark servers with the plug-in and one without it. All have the same metastore.
+struct Servers {
+    /// One in front of each server with the plug-in. Dropped first: coordinators must end before Spark.
+    nodes: Vec<Libra>,
+    with_plugin: [SparkServer; 2],
+    plain: SparkServer,
+    _metastore: Metastore,
+    all_writers_use_plugin: bool,
+    folder: TempDir,
+}
+
+impl Servers {
+    /// `jar` replaces the plug-in of the source tree.
+    async fn start(all_writers_use_plugin: bool, jar: Option<&Path>) -> Result<Self> {
+        let metastore = Metastore::start().await?;
+        let server = || -> SparkBuilder {
+            metastore
+                // A task that fails gets a second attempt.
+                .spark(SparkServer::builder().master("local[4,2]").runs_python())
+                .conf("spark.driver.memory", "1500m")
+                .conf("spark.sql.shuffle.partitions", "4")
+        };
+        let with_plugin = || {
+            let server = server().conf(
+                "spark.libra.allWritersUsePlugin",
+                &all_writers_use_plugin.to_string(),
+            );
+            match jar {
+                Some(jar) => server.with_plugin_jar(jar).start(),
+                None => server.start(),
+            }
+        };
+        let plain = server()
+            .without_plugin()
+            .conf("spark.sql.filesourceTableRelationCacheSize", "0")
+            .conf("spark.sql.hive.filesourcePartitionFileCacheSize", "0");
+        let (first, second, plain) = try_join3(with_plugin(), with_plugin(), plain.start()).await?;
+        Ok(Self {
+            nodes: Vec::new(),
+            with_plugin: [first, second],
+            plain,
+            _metastore: metastore,
+            all_writers_use_plugin,
+            folder: tempfile::tempdir()?,
+        })
+    }
+
+    /// Runs a check behind new coordinators, because checks change their settings.
+    async fn run(&mut self, check: Check, arguments: &str) -> Result<Outcome> {
+        let setup = self.restart_coordinators().await?;
+        if check == Check::Moves {
+            // The first coordinator gets both servers.
+            self.nodes.truncate(1);
+        }
+        let name = check.to_possible_value().context("a check has no name")?;
+        let mut command = pyspark()?;
+        command.arg(SCRIPT).arg(setup).arg(name.get_name());
+        command
+            .args(arguments.split(' '))
+            .env("PYTHONDONTWRITEBYTECODE", "1");
+        let log = self.folder.path().join(format!("{}.log", name.get_name()));
+        let mut script = GroupProcess::start(name.get_name(), command, &log)?;
+        let status = script.ended(TIME_LIMIT).await?;
+        ensure!(status.success(), "{}", script.tail(60));
+        let printed = script.printed()?;
+        let outcome = printed.lines().rfind(|line| line.starts_with('{'));
+        Ok(serde_json::from_str(outcome.context("no outcome")?)?)
+    }
+
+    /// Returns the file that tells `main.py` where all processes are.
+    async fn restart_coordinators(&mut self) -> Result<PathBuf> {
+        self.nodes.clear();
+        let mut nodes = Vec::new();
+        for spark in &self.with_plugin {
+            let node = Libra::on(&spark.endpoint())
+                .set("libra.security.authentication", "token")
+                .set("libra.security.roles.admin.users", "admins")
+                .set("libra.bootstrap-token", ADMIN_TOKEN);
+            let node = node.start().await?;
+            let tokens: Value = tokens_of_users(&node, ADMIN_TOKEN).await?.parse()?;
+            nodes.push(json!({
+                "spark": spark.endpoint(),
+                "connect": format!("127.0.0.1:{}", node.connect()),
+                "grpc": format!("127.0.0.1:{}", node.grpc()),
+                "tokens": tokens,
+            }));
+            self.nodes.push(node);
+        }
+        let setup = json!({
+            "folder": self.folder.path(),
+            "sparkHome": std::env::var("SPARK_HOME")?,
+            "allWritersUsePlugin": self.all_writers_use_plugin,
+            "plain": self.plain.endpoint(),
+            "libra": libra_binary()?,
+            "nodes": nodes,
+        });
+        let file = self.folder.path().join("setup.json");
+        std::fs::write(&file, setup.to_string())?;
+        Ok(file)
+    }
+}

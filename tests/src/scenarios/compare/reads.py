@@ -1,0 +1,129 @@
+"""Fresh reads: the oracle is a Spark server that remembers nothing. Two users on two servers write, cache and read."""
+
+import re
+
+from statements import Statements
+from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
+
+USERS = ["alice", "bob"]
+TEMPORARY = ["of_sql", "of_frame", "of_files", "kept"]
+
+
+class Reads:
+    COUNTED = "reads"
+    SETTING = "`alice` and `bob` are on two servers, in the empty schema `schema`. `program` is a Spark without the plug-in."
+
+    def __init__(self, setup):
+        self.setup = setup
+        self.SETTING += f" allWritersUsePlugin is {str(setup.all_writers_use_plugin).lower()}."
+
+    def draw(self, dice):
+        statements = Statements(dice, may_run_code=False)
+        statements.table_names, statements.folder_names = statements.table_names[:2], statements.folder_names[:2]
+        steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "setting") for it in [*USERS, "program"]]
+        for key in ["hive.convertMetastoreParquet", "hive.convertMetastoreOrc", "hive.manageFilesourcePartitions"]:
+            if dice.random() < 0.2:
+                steps += [Step(f'{it}.conf.set("spark.sql.{key}", "false")', "setting") for it in [*USERS, "program"]]
+        if dice.random() < 0.15:
+            steps += [Step(f'{it}.conf.set("spark.sql.sources.useV1SourceList", "")', "setting") for it in [*USERS, "program"]]
+        # What each user can read, beside the tables.
+        sources = {user: [] for user in USERS}
+        for _ in range(dice.randint(8, 14)):
+            steps.append(self.draw_write(dice, statements))
+            if not statements.tables:
+                continue
+            statements.user = dice.choice(USERS)
+            if dice.random() < 0.6:
+                steps.append(self.draw_memory(dice, statements, sources))
+            for user in dice.choices(USERS, k=dice.randint(1, 3)):
+                tables = [f'{user}.table("{name}")' for name in statements.tables]
+                steps.append(Step(f"{dice.choice(tables + sources[user] * 2)}.collect()", "read"))
+        return steps
+
+    def draw_write(self, dice, statements):
+        statements.user = dice.choice([*USERS, *USERS, "program"])
+        step = statements.write()
+        if statements.user != "program" or not self.setup.all_writers_use_plugin:
+            return step
+        # The documents ask for this after a write of another program.
+        return Step(f"{step.code}  # then REFRESH TABLE of each table", "write of a program")
+
+    def draw_memory(self, dice, statements, sources):
+        """A step after which a session or a server remembers something about a table."""
+        user, table, sql = statements.user, statements.table(), statements.sql
+        files = dice.choice([it for it in [table, *statements.folders.values()] if not it.is_hive] or [None])
+        rows = f'{user}.table("{table.name}")' + dice.choice(["", '.filter("id > 1")', '.groupBy("v").count()'])
+        if files and dice.random() < 0.3:
+            rows = f'{user}.read.format("{files.format}").schema("id BIGINT, v STRING").load({literal(files.location)})'
+        query = f"SELECT id, v FROM {table.name} WHERE id > {dice.randint(0, 3)}"
+        choices = [
+            ("cache", sql(f"CACHE {statements.maybe(0.3, 'LAZY ')}TABLE {table.name}"), None),
+            ("cache", f"{dice.choice(sources[user] or [rows])}.cache().count()", None),
+            ("of_sql", sql(f"CREATE OR REPLACE TEMP VIEW of_sql AS {query}"), '%s.table("of_sql")'),
+            ("of_frame", f'{rows}.createOrReplaceTempView("of_frame")', '%s.table("of_frame")'),
+            ("kept", f"kept_by_{user} = {rows}", "kept_by_%s"),
+            ("stored", sql(f"CREATE OR REPLACE VIEW stored AS {query}"), '%s.table("stored")'),
+            ("stored", sql(f"CREATE OR REPLACE FUNCTION total() RETURN (SELECT sum(id) FROM ({query}))"), '%s.sql("SELECT total()")'),
+        ]
+        kind, code, source = dice.choice(choices)
+        for reader in USERS if kind == "stored" else [user] * bool(source):
+            if source % reader not in sources[reader]:
+                sources[reader].append(source % reader)
+        return Step(code, f"definition of {kind}" if kind in TEMPORARY else kind)
+
+    def compare(self, steps, counts):
+        setup = self.setup
+        with Schema(setup) as schema:
+            alice, bob = schema.session(setup.first.url("alice")), schema.session(setup.second.url("bob"))
+            program = schema.session(setup.plain)
+            try:
+                return self.play(schema, steps, schema.names(alice=alice, bob=bob, program=program), counts)
+            finally:
+                at_once(alice.catalog.clearCache, bob.catalog.clearCache)
+
+    def play(self, schema, steps, names, counts):
+        program = names["program"]
+        oracle = names | {user: program for user in USERS}
+        # By user and name: the line that has defined a view or a DataFrame, and the tables at that time.
+        definitions = {}
+        for index, step in enumerate(steps):
+            user = re.search("alice|bob|program", step.code)[0]
+            if step.kind != "read":
+                outcome = schema.run(step.code, names) if is_defined(step.code, names) else None
+                if step.kind.startswith("definition of ") and not isinstance(outcome, Failure):
+                    definitions[user, step.kind.split()[-1]] = (step.code, layout(schema, oracle))
+                if step.kind == "write of a program":
+                    for table in program.sql("SHOW TABLES").filter("NOT isTemporary").collect():
+                        schema.run(f'alice.sql("REFRESH TABLE `{table.tableName}`")', names)
+                continue
+            name = next((it for it in TEMPORARY if it in step.code), None)
+            if name and (user, name) not in definitions:
+                continue
+            code, old_layout = definitions.get((user, name), ("None", None))
+
+            def ask_oracle(code=code, step=step):
+                if "total()" in step.code:
+                    schema.run('program.sql("REFRESH FUNCTION total")', oracle)
+                return schema.run(code, oracle) or schema.run(step.code, oracle)
+
+            wanted, found = at_once(ask_oracle, lambda step=step: schema.run(step.code, names))
+            counts[self.COUNTED] += 1
+            if isinstance(wanted, Failure) and isinstance(found, Failure):
+                counts["reads that failed on both sides"] += 1
+            elif wanted != found and name and old_layout != layout(schema, oracle):
+                count_known(counts, "A temporary view keeps the layout of its table")
+            elif wanted != found:
+                kind = f"{describe(found)} of a read in place of {describe(wanted)}"
+                return differing(index, kind, oracle=wanted, Libra=found)
+        return None
+
+
+def is_defined(code, names):
+    """Shrinking can remove the line that defines a DataFrame."""
+    return all(name in names for name in re.findall(r"^kept_by_\w+(?=\.)", code))
+
+
+def layout(schema, names):
+    """The columns, formats and folders of all tables."""
+    tables = schema.run("""program.sql("SHOW TABLE EXTENDED LIKE '*'").filter("NOT isTemporary").collect()""", names)
+    return [re.sub(r"(Statistics|Table Properties): .*?\\n", "", it) for it in tables if "Type: VIEW" not in it]

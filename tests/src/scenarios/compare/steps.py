@@ -1,0 +1,176 @@
+"""What all checks share: steps, the sessions that run them, and differences.
+
+A step is a line of PySpark, so a printed sequence can be pasted.
+"""
+
+import dataclasses
+import json
+import os
+import re
+import subprocess
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from pyspark.errors import PySparkException
+from pyspark.sql import functions
+from pyspark.sql.connect.session import SparkSession
+
+DOCUMENT = Path(__file__).resolve().parents[4] / "deploy/docs/differences.md"
+MAX_KNOWN_DIFFERENCES = 10
+# The titles of the known differences. The document is the only list, so users read what the checks tolerate.
+KNOWN = re.findall(r"^\d+\. \*\*(.+?)\.\*\*", DOCUMENT.read_text(), re.MULTILINE)
+assert 0 < len(KNOWN) <= MAX_KNOWN_DIFFERENCES, f"{DOCUMENT} has {len(KNOWN)} entries"
+
+
+@dataclasses.dataclass(frozen=True)
+class Step:
+    code: str
+    # What the step does, such as `write`, `read` or `setting`. Each check has its own kinds.
+    kind: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Failure:
+    """The outcome of a step that has raised an error. Two failures are equal if their error conditions are."""
+
+    condition: str
+    message: str = dataclasses.field(compare=False)
+
+
+@dataclasses.dataclass
+class Difference:
+    # The index of the step that shows it.
+    step: int
+    # Shrinking keeps the kind.
+    kind: str
+    details: list
+
+
+def count_known(counts, title):
+    assert title in KNOWN, f"{DOCUMENT} has no entry `{title}`"
+    counts[f"known difference: {title}"] += 1
+
+
+def literal(text):
+    """The text as a Python string. Names in braces are filled in when the step runs."""
+    return ("f" if "{" in text else "") + json.dumps(text, ensure_ascii=False)
+
+
+def at_once(*actions):
+    """Runs the functions at the same time, and returns their results."""
+    with ThreadPoolExecutor(len(actions)) as threads:
+        return [result.result() for result in [threads.submit(action) for action in actions]]
+
+
+def differing(step, kind, **outcomes):
+    """A difference between two outcomes. Of two lists, it shows only the entries that the other one lacks."""
+    one, other = outcomes.values()
+    if isinstance(one, list) and isinstance(other, list) and set(one) != set(other):
+        shown = {f"only {name}": [it for it in value if (it in one) != (it in other)] for name, value in outcomes.items()}
+    else:
+        shown = outcomes
+    return Difference(step, kind, [f"{name}: {value!s:.700}" for name, value in shown.items()])
+
+
+def describe(outcome):
+    return outcome.condition if isinstance(outcome, Failure) else "success"
+
+
+class Setup:
+    """The processes that `mod.rs` has started. They all have one metastore."""
+
+    def __init__(self, file):
+        setup = json.loads(Path(file).read_text())
+        self.folder = Path(setup["folder"])
+        self.jars = Path(setup["sparkHome"]) / "jars"
+        self.all_writers_use_plugin = setup["allWritersUsePlugin"]
+        # The endpoint of the Spark server without the plug-in.
+        self.plain = setup["plain"]
+        # Two Spark servers with the plug-in, each with a coordinator.
+        self.first, self.second = (Node(setup["libra"], **node) for node in setup["nodes"])
+        self.admin = connect(self.plain)
+
+
+@dataclasses.dataclass
+class Node:
+    program: str
+    spark: str
+    connect: str
+    grpc: str
+    # By user. `admin` is an administrator.
+    tokens: dict
+
+    def url(self, user):
+        return f"sc://{self.connect}/;authorization=Bearer%20{self.tokens[user]}"
+
+    def admin(self, *words):
+        """Runs `libra admin`, and returns its JSON."""
+        command = [self.program, "admin", "--endpoint", self.grpc, "--output", "json", *words]
+        ended = subprocess.run(command, env=os.environ | {"LIBRA_TOKEN": self.tokens["admin"]}, capture_output=True, text=True)
+        assert ended.returncode == 0, f"libra admin {' '.join(words)}: {ended.stdout}{ended.stderr}"
+        return json.loads(ended.stdout)
+
+
+def connect(url):
+    return SparkSession.builder.remote(url).create()
+
+
+class Schema:
+    """A new schema, and an empty folder for files outside of it. Leaving the `with` closes their sessions."""
+
+    # What changes from run to run in the names of files, and in the catalog.
+    VOLATILE = re.compile(
+        r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<=transient_lastDdlTime=)\d+|(?<=Created Time: ).*?(?=\\n)"
+        r"|(?<=Last Access: ).*?(?=\\n)"
+    )
+
+    def __init__(self, setup):
+        self.name = f"s{uuid.uuid4().hex[:12]}"
+        self.tables = setup.folder / "schemas" / self.name
+        self.folder = setup.folder / "folders" / self.name
+        self.folder.mkdir(parents=True)
+        self.sessions = []
+        setup.admin.sql(f"CREATE SCHEMA {self.name} LOCATION '{self.tables}'")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for session in self.sessions:
+            session.stop()
+
+    def session(self, url):
+        """A new session whose current schema is this one."""
+        self.sessions.append(connect(url))
+        self.sessions[-1].catalog.setCurrentDatabase(self.name)
+        return self.sessions[-1]
+
+    def names(self, **sessions):
+        """The names that steps can use."""
+        return {"schema": self.name, "tables": self.tables, "folder": self.folder, "F": functions, **sessions}
+
+    def run(self, code, names):
+        """Runs a line. Returns its failure, its list of rows as sorted texts, or None."""
+        try:
+            if re.match(r"\w+ = ", code):
+                return exec(code, names)
+            value = eval(code, names)
+        except PySparkException as error:
+            message = self.neutral(str(error).partition("\n\nJVM stacktrace")[0])
+            named = re.search(r"\[([A-Z][A-Z_0-9.]+)\]", message)
+            return Failure(named[1] if named else type(error).__name__, message[:400])
+        return sorted(self.neutral(repr(it)) for it in value) if isinstance(value, list) else None
+
+    def neutral(self, text):
+        """The text without what differs between two runs of a sequence."""
+        return self.VOLATILE.sub("*", text.replace(self.name, "SCHEMA"))
+
+    def files(self):
+        """All files with their sizes, and all folders."""
+        found = []
+        for root in (self.tables, self.folder):
+            for path in root.rglob("*"):
+                name = self.neutral(str(path.relative_to(root.parent.parent)))
+                found.append(f"{name}/" if path.is_dir() else f"{name} {path.stat().st_size}")
+        return sorted(found)

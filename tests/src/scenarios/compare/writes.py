@@ -1,0 +1,172 @@
+"""Writes: the oracle is plain Spark. Outcomes, rows, the catalog and the files must be the same."""
+
+import dataclasses
+import re
+
+from settings import Settings
+from statements import Statements
+from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
+
+CATALOG = """spark.sql("SHOW TABLE EXTENDED LIKE '*'").collect()"""
+PLACES = "`spark` is in the empty schema `schema`, whose folder is `tables`. `folder` is another empty folder."
+
+
+@dataclasses.dataclass
+class Seen:
+    """The outcome of a step, and the files after it."""
+
+    outcome: object
+    files: list
+
+
+def draw_settings(dice, settings, user="spark"):
+    """None for a third of the sequences, and up to eight for the others."""
+    drawn = [settings.draw(dice) for _ in range(dice.choice([0, 0, 2, 4, 6, 8]))]
+    # Without this, Hive's writer refuses most writes to partitions.
+    drawn.insert(0, ("hive.exec.dynamic.partition.mode", "nonstrict"))
+    if dice.random() < 0.25:
+        drawn.append(("spark.sql.sources.partitionOverwriteMode", "dynamic"))
+    return [Step(f'{user}.conf.set("{key}", "{value}")', "setting") for key, value in drawn]
+
+
+def look_at(table):
+    """Steps that read the rows and the partitions of a table."""
+    steps = [Step(f'spark.table("{table.name}").collect()', "read")]
+    return steps + [Step(f'spark.sql("SHOW PARTITIONS {table.name}").collect()', "read")] * bool(table.partitions)
+
+
+def look_at_all(statements):
+    steps = [step for table in statements.tables.values() for step in look_at(table)]
+    for folder in statements.folders.values():
+        steps.append(Step(f'spark.read.format("{folder.format}").load({literal(folder.location)}).collect()', "read"))
+    return [*steps, Step(CATALOG, "read")]
+
+
+def draw_writes(dice, settings, statements, length, between=lambda: []):
+    """Settings, then writes. Reads follow only some of them, because a read also refreshes what a session remembers."""
+    steps = draw_settings(dice, settings)
+    for _ in range(length):
+        steps.append(statements.write())
+        if statements.tables and dice.random() < 0.25:
+            steps += look_at(statements.table())[:1]
+        steps += between()
+    return steps + look_at_all(statements)
+
+
+def user_files(schema):
+    """The files, without those that are known to differ."""
+    return [name for name in schema.files() if "/_libra/" not in name]
+
+
+def play(schema, steps, names):
+    seen = []
+    for step in steps:
+        outcome = schema.run(step.code, names)
+        if step.code == CATALOG and isinstance(outcome, list):
+            # Plain Spark names the user of its process.
+            outcome = [re.sub(r"Owner: \w+", "Owner: *", row) for row in outcome]
+        seen.append(Seen(outcome, user_files(schema)))
+    return seen
+
+
+def first_difference(steps, wanted, found, counts, counted):
+    """Compares two runs. After a known difference the runs have other files, so the rest is not compared."""
+    before = []
+    for index, (step, plain, libra) in enumerate(zip(steps, wanted, found, strict=True)):
+        has_failed = isinstance(libra.outcome, Failure)
+        if step.kind in counted:
+            counts[counted[step.kind]] += 1
+            counts[f"{counted[step.kind]} that failed on both sides"] += has_failed and plain.outcome == libra.outcome
+        if plain != libra and (title := known_difference(plain, libra, before)):
+            return count_known(counts, title)
+        if plain.outcome != libra.outcome:
+            kind = f"{describe(libra.outcome)} of a {step.kind} in place of {describe(plain.outcome)}"
+            return differing(index, kind, oracle=plain.outcome, Libra=libra.outcome)
+        if plain.files != libra.files:
+            return differing(index, f"other files after {describe(plain.outcome)}", oracle=plain.files, Libra=libra.files)
+        before = libra.files
+    return None
+
+
+def data_files(files):
+    return [name for name in files if not name.endswith("/")]
+
+
+def known_difference(plain, libra, files_before):
+    if not isinstance(libra.outcome, Failure) or data_files(libra.files) != data_files(files_before):
+        return None
+    if plain.outcome == libra.outcome:
+        return "A failed write changes no files"
+    if libra.outcome.condition == "UNSUPPORTED_OVERWRITE.TABLE":
+        return "`saveAsTable` refuses to overwrite a table that its query reads"
+    return None
+
+
+class Writes:
+    COUNTED = "statements that write"
+    SETTING = PLACES
+
+    def __init__(self, setup):
+        self.setup, self.settings = setup, Settings(setup)
+
+    def draw(self, dice):
+        return draw_writes(dice, self.settings, Statements(dice), dice.randint(8, 20))
+
+    def compare(self, steps, counts):
+        def run(url):
+            with Schema(self.setup) as schema:
+                return play(schema, steps, schema.names(spark=schema.session(url)))
+
+        wanted, found = at_once(lambda: run(self.setup.plain), lambda: run(self.setup.first.url("alice")))
+        return first_difference(steps, wanted, found, counts, {"write": self.COUNTED})
+
+
+class Pairs(Writes):
+    """Two users on two servers write at the same time. The result must be that of one of the two orders."""
+
+    COUNTED = "pairs of writes at once"
+    SETTING = f"{PLACES} `other` is on another server. The lines marked `at once` run at the same time."
+
+    def draw(self, dice):
+        # A reader is not isolated from an OVERWRITE, so the queries read no table.
+        statements = Statements(dice, may_fail=False, may_read=False)
+        statements.table_names, statements.folder_names = statements.table_names[:1], statements.folder_names[:1]
+        steps = draw_settings(dice, self.settings)
+        steps += [Step(step.code.replace("spark.", "other.", 1), step.kind) for step in steps]
+        steps += [statements.write() for _ in range(dice.randint(1, 3))]
+        for statements.user in ("spark", "other"):
+            # These are two statements, and nothing keeps another writer from coming between them.
+            while re.search("BEGIN|LOAD DATA", code := statements.write().code):
+                pass
+            steps.append(Step(f"{code}  # at once", "at once"))
+        looks = " + ".join(step.code for step in look_at_all(statements))
+        return [*steps, Step(looks, "result")]
+
+    def compare(self, steps, counts):
+        pair = [step for step in steps if step.kind == "at once"]
+        if len(pair) < 2:
+            return None
+        counts[self.COUNTED] += 1
+        urls = [self.setup.first.url("alice"), self.setup.second.url("bob")]
+        found, wanted = at_once(lambda: self.run(steps, urls, None), lambda: self.run(steps, [self.setup.plain] * 2, pair))
+        if found == wanted or found == self.run(steps, [self.setup.plain] * 2, pair[::-1]):
+            return None
+        succeeded = [step for step in pair if f"{step.code}: success" in found]
+        if len(succeeded) == 1 and found == self.run(steps, [self.setup.plain] * 2, succeeded):
+            return count_known(counts, "A write can fail if another statement changes its table")
+        return differing(len(steps) - 1, "the result of neither order", **{"in the first order": wanted, "Libra": found})
+
+    def run(self, steps, urls, order):
+        """Runs the pair in this order, or at once. Returns which of the two have succeeded, the rows and the files."""
+        with Schema(self.setup) as schema:
+            names = schema.names(spark=schema.session(urls[0]), other=schema.session(urls[1]))
+            play(schema, [step for step in steps if step.kind in ("setting", "write")], names)
+            if order is None:
+                order = [step for step in steps if step.kind == "at once"]
+                outcomes = at_once(*(lambda code=step.code: schema.run(code, names) for step in order))
+            else:
+                outcomes = [schema.run(step.code, names) for step in order]
+            result = [f"{step.code}: success" for step, it in zip(order, outcomes) if not isinstance(it, Failure)]
+            for seen in play(schema, [Step(code, "read") for code in steps[-1].code.split(" + ")], names):
+                result += [describe(seen.outcome)] if isinstance(seen.outcome, Failure) else seen.outcome
+            return sorted(result + data_files(user_files(schema)))
