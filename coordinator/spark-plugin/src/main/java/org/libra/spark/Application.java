@@ -46,7 +46,7 @@ public final class Application {
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
   private static final long PAUSE_MS = 500;
 
-  /** If the driver has no executors this long after Spark's start, it reports that as a problem. */
+  /** For this long after Spark's start, a lack of executors is not reported as a problem. */
   private static final long EXECUTORS_WITHIN_MS = 30_000;
 
   /** How long Spark may take to stop. */
@@ -83,7 +83,7 @@ public final class Application {
     application.hasStarted = true;
     SparkContext context = session.sparkContext();
     while (application.isWanted(application.running(context))) {
-      // Each report to the coordinator is a long poll, so this loop needs no sleep.
+      // This loop needs no sleep, because the coordinator delays its answer to each report.
       if (context.isStopped()) {
         LOG.error("the SparkContext has stopped: this driver is of no use any more");
         Runtime.getRuntime().halt(1);
@@ -93,8 +93,8 @@ public final class Application {
   }
 
   /**
-   * Sends heartbeats while Spark starts, which takes seconds. Ends the process if Libra no longer
-   * wants it.
+   * Sends heartbeats while Spark starts, which takes seconds. Exits if Libra answers that this
+   * driver must end.
    */
   private void showLife() {
     while (!hasStarted) {

@@ -51,8 +51,8 @@ public final class BatchDriver {
   private static final Logger LOG = LoggerFactory.getLogger(BatchDriver.class);
 
   /**
-   * The environment variable with the id of a process. This driver ends when that process ends.
-   * {@code libra dev} sets it.
+   * The environment variable with the pid of a process to watch. The driver exits when that process
+   * exits. {@code libra dev} sets the variable to its own pid.
    */
   private static final String PARENT = "SPARK_LIBRA_PARENT";
 
@@ -128,8 +128,8 @@ public final class BatchDriver {
         new BatchDriver(args[0], List.of(args[1].split(",")), isReplacement ? args[2] : null);
     driver.program = BatchProgram.startedByEarlierDriver(driver.folder);
     driver.inBackground("libra-parent", driver::endWithParent);
-    // A replacement driver waits longer: its predecessor may have started the program, and no other
-    // process can report the result.
+    // A driver that replaces a killed one waits longer for permission. The program may already be
+    // running, and no other process can report its result.
     long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
     Response admission = driver.untilAnswered(driver.report("starting"), withinMs);
     if (admission == null) {
@@ -203,8 +203,8 @@ public final class BatchDriver {
   }
 
   /**
-   * Stops the watchdog and deletes the batch's files. Call this only after Libra has dismissed this
-   * driver: without the files, a restarted driver would run the program again.
+   * Stops the watchdog and deletes the batch's files. Call this only after Libra has told this
+   * driver to exit. The files are what keeps a restarted driver from running the program again.
    */
   private void leave() {
     watchdog.stop();
@@ -269,8 +269,8 @@ public final class BatchDriver {
         }
         return;
       } catch (IOException error) {
-        // Do not count failures while no coordinator is reachable. Giving up would fail the batch,
-        // because no other driver may run it.
+        // Count the failure only if a coordinator is reachable. A Libra outage must not fail the
+        // batch, and no other driver can take the batch over.
         boolean isLibraUp = send(report("running")) != null;
         if (isLibraUp && ++failures == MAX_DOWNLOADS) {
           throw new IOException(
@@ -314,8 +314,7 @@ public final class BatchDriver {
   /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */
   private void reportUntilEnd() {
     while (!hasEnded) {
-      // Each report to the coordinator is a long poll of up to two seconds, so this loop needs no
-      // sleep.
+      // The coordinator holds each report for up to two seconds before it answers (a long poll).
       Response answer = untilAnswered(report("running"), Long.MAX_VALUE);
       log.updateReplicasAndSizeLimit(answer);
       if (answer.mustStopProgram() || !answer.mayContinue()) {
@@ -357,8 +356,8 @@ public final class BatchDriver {
   }
 
   /**
-   * The shutdown hook: stops the program, and waits until its end is reported. If the JVM is killed
-   * first, a replacement driver reports the end.
+   * The shutdown hook. It stops the program, and waits until this driver has reported the result to
+   * Libra. If the JVM is killed first, a replacement driver reports the result.
    */
   private void stopOnSignal() {
     if (isDone.getCount() == 0) {

@@ -95,7 +95,9 @@ final class ConnectInterceptor implements ServerInterceptor {
           "spark.streaming.internal.batchTime",
           "spark.streaming.internal.outputOpId");
 
-  /** The SparkContext from whose settings {@link #JOB_PROPERTIES} were already removed. */
+  /**
+   * The SparkContext that was already cleaned: {@link #JOB_PROPERTIES} are gone from its SparkConf.
+   */
   private static volatile SparkContext cleaned;
 
   /** Called once, when the Connect server starts. */
@@ -149,8 +151,8 @@ final class ConnectInterceptor implements ServerInterceptor {
         } else if (cancelJobs && message instanceof InterruptRequest) {
           InterruptRequest request = (InterruptRequest) message;
           cancel(request.getOperationId());
-          // Replace the operation id by a dummy, so that Spark does not also interrupt the
-          // operation's thread.
+          // The jobs are cancelled now. Pass the request to Spark with a dummy operation id, so
+          // that Spark does not also interrupt the operation's thread.
           message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
         }
         if (SessionStates.recordAndCheckIfMoving(message)) {
@@ -221,7 +223,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   /**
    * Sets the scheduler pool and the job group of this thread. Null removes them.
    *
-   * @param isCall true at the start of a gRPC call, to record the start time; false at its end
+   * @param isCall true to record the current time as the operation's start; false to clear it
    */
   private static void set(String pool, String group, boolean isCall) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();

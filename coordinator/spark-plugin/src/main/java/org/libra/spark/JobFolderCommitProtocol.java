@@ -117,8 +117,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     OutputCommitter found = super.setupCommitter(context);
     Configuration conf = context.getConfiguration();
     if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
-      // Delete the old files now, as plain Spark does. An unknown committer may write directly into
-      // the table, so deleting at commit time could remove the new files too.
+      // This is not a standard committer, so it may write directly into the table. Delete the old
+      // files now, as plain Spark does. At commit time, the new files could be deleted too.
       for (Path folder : replaced) {
         beforeStep();
         TableVersions.runAndBumpVersions(
@@ -136,8 +136,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     // would delete them with the old files.
     conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
     committer = (FileOutputCommitter) super.setupCommitter(context);
-    // Create the folder here, with retries. Hadoop's committer would fail if another job removed
-    // the parent folder at that moment.
+    // Create the job's folder here, because create() retries. Hadoop's committer does not retry,
+    // and would fail if another job removed _temporary at that moment.
     orThrow(() -> folder(context).create());
     return committer;
   }
@@ -167,8 +167,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
       // For CREATE TABLE AS, keep the job's temporary folder until the table is in the catalog.
-      // If the server crashes before that, a retry finds the folder. It then knows that it may
-      // delete the table's files.
+      // After a crash, that folder shows the next attempt that the table's files are leftovers,
+      // which it may delete.
       command.runAfterStatement(() -> removeFolders(job));
     } else {
       removeFolders(job);
@@ -176,8 +176,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Takes the commit lock in the table's folder. It also excludes Spark servers that write to this
-   * folder through another catalog.
+   * Takes the commit lock, which is stored as files in the table's folder. So the lock also works
+   * between Spark servers that reach this folder through different catalogs.
    */
   private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
     try {
@@ -351,8 +351,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       folder(job).remove();
       files(job).delete(stagingDir(), true);
       if (replacesPartitions) {
-        // A dynamic partition overwrite uses the table's _temporary folder only for its lock.
-        // Remove that folder if it is empty now.
+        // A dynamic partition overwrite keeps only lock files in the table's _temporary folder. The
+        // job needs no lock any more, so remove the folder if it is empty.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));
       }
     } catch (IOException error) {

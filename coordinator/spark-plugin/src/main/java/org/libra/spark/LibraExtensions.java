@@ -31,7 +31,7 @@ final class LibraExtensions {
 
   /**
    * The setting for Parquet's vectored reads. The plug-in turns them off, because Spark's metrics
-   * miss the bytes that they read. A pool could then not limit those bytes.
+   * do not count their bytes. Libra needs that count to enforce read limits.
    */
   private static final String VECTORED_READS = "parquet.hadoop.vectored.io.enabled";
 
@@ -44,9 +44,8 @@ final class LibraExtensions {
   private LibraExtensions() {}
 
   /**
-   * Installs the rules and settings, once for each server. Call this before a request can create a
-   * session: new sessions copy the settings of the SparkContext, and the rules of the first
-   * session.
+   * Installs the rules and settings, once for each server. Call this before any request creates a
+   * session, because a session copies its rules and settings when it is created.
    *
    * @return whether the rules are installed. Without them, no rights can be checked
    */
@@ -95,9 +94,9 @@ final class LibraExtensions {
   }
 
   /**
-   * Makes the interceptor setting show the old class name {@link PoolInterceptor}, because older
-   * coordinators detect the plug-in by that name. Spark has already loaded its interceptors, and
-   * does not read the setting again.
+   * Rewrites the interceptor setting to the old class name {@link PoolInterceptor}, because older
+   * coordinators detect the plug-in by that name. This does not affect Spark, which has already
+   * loaded its interceptors.
    */
   private static void showEarlierName(SparkConf conf) {
     if (conf.contains(INTERCEPTORS)) {
@@ -133,8 +132,8 @@ final class LibraExtensions {
   private static void shareTables(SparkSessionExtensions extensions) {
     extensions.injectPlanNormalizationRule(
         session -> new KeepOwnerOnReplace((SparkSession) session));
-    // AddTableLocks must come first: it wraps the command, so the rules below see the command only
-    // after its locks are taken.
+    // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
+    // locks are taken, so those rules see the command only under its locks.
     extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new PassSaveModeToCommit((SparkSession) session));
@@ -149,8 +148,8 @@ final class LibraExtensions {
         session -> RefreshFileLists.beforeExecution((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new InlineCurrentUser((SparkSession) session));
-    // This rule comes last, because it needs the plan in the form in which Spark's cache compares
-    // it.
+    // This rule comes last, because it must see the same final plan that Spark looks up in its
+    // cache.
     extensions.injectPlanNormalizationRule(
         session -> new RefreshStaleCacheEntries((SparkSession) session));
   }

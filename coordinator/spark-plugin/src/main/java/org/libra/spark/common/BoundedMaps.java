@@ -5,8 +5,8 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * Creates bounded maps that evict their oldest entry. They are on the path of every statement,
- * where Guava's caches are too slow.
+ * Creates bounded maps that evict their oldest entry. Every statement uses these maps, and Guava's
+ * caches are too slow for that.
  */
 public final class BoundedMaps {
   private BoundedMaps() {}

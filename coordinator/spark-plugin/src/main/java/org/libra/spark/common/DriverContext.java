@@ -17,8 +17,8 @@ public final class DriverContext {
   public static final String JOB_GROUP_PROPERTY = "spark.jobGroup.id";
 
   /**
-   * The status of all calls after the SparkContext has stopped. Clients do not retry it, and
-   * coordinators recognize its text.
+   * The gRPC status with which every call fails after the SparkContext has stopped. Clients do not
+   * retry such a call. Coordinators recognize the status by its text.
    */
   public static final Status CONTEXT_STOPPED_STATUS =
       Status.FAILED_PRECONDITION.withDescription(
@@ -43,7 +43,7 @@ public final class DriverContext {
    */
   public static boolean hasStopped() {
     if (last == null || last.isStopped()) {
-      // An application that embeds this server may have created a new SparkContext.
+      // Look for a new SparkContext. An application that embeds this server may have created one.
       last = SparkContext$.MODULE$.getActive().getOrElse(() -> last);
     }
     return last != null && last.isStopped();
@@ -56,8 +56,8 @@ public final class DriverContext {
   }
 
   /**
-   * Returns the Spark Connect operation id of the current request. Unlike {@link #operationId}, it
-   * returns "" in streaming queries and batch programs, because they have no id per statement.
+   * Returns the id of the Spark Connect operation if this thread runs a client's request. Returns
+   * "" in a streaming query or a batch program, where one id would span many statements.
    */
   public static String requestId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null

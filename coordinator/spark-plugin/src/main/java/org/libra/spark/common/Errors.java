@@ -67,8 +67,8 @@ public final class Errors {
   }
 
   /**
-   * Ends a call because this Spark lacks a class or method that the plug-in was compiled with.
-   * Coordinators recognize the message.
+   * Fails a gRPC call because the running Spark lacks a class or method that the plug-in needs.
+   * Coordinators recognize this failure by its message.
    */
   public static void closeWithLinkageError(ServerCall<?, ?> call, LinkageError error) {
     String spark = "Spark " + package$.MODULE$.SPARK_VERSION();

@@ -78,8 +78,8 @@ public final class CallStack {
   /**
    * Returns whether the current call stack contains a matching method.
    *
-   * @param types filters the frames by class name first, because reading a method's name is slow
-   * @param method tests the class name and method name of each remaining frame
+   * @param types tests each frame's class name. It runs first, because method names are slow to get
+   * @param method tests the class name and method name of each frame that passed {@code types}
    */
   private static boolean has(Predicate<String> types, BiPredicate<String, String> method) {
     return StackWalker.getInstance()

@@ -104,8 +104,8 @@ public final class SparkClasses {
       Set.of("NoSuchDatabaseException", "NoSuchNamespaceException", "NoSuchTableException");
 
   /**
-   * Plan nodes that refer to their input columns explicitly. Adding a column to an input table does
-   * not change what they compute.
+   * Plan nodes that name each input column that they use. Their result does not change when an
+   * input table gets another column.
    */
   public static final Set<String> NODES_WITH_EXPLICIT_INPUT_COLUMNS =
       Set.of(

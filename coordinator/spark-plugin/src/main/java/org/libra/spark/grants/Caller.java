@@ -48,8 +48,8 @@ public record Caller(
   private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
 
   /**
-   * The internal administrator that restores sessions after a failover. This is safe, because
-   * rights are checked again whenever a user queries a restored object.
+   * The internal administrator that restores sessions after a failover. Users gain no access
+   * through it, because their own rights are checked when they query a restored object.
    */
   public static final Caller SESSION_RESTORER = new Caller("", List.of(""), true, false, false);
 

@@ -15,7 +15,7 @@ public final class Grants {
   /** Says whether rights are checked, and whether a missing right stops a statement. */
   public enum Mode {
     OFF,
-    /** All statements run, but the rights that they lack are reported to Libra. */
+    /** Statements run even if the user lacks a right. The missing rights are reported to Libra. */
     REPORT,
     ON
   }
@@ -64,8 +64,11 @@ public final class Grants {
     return current;
   }
 
-  /** Returns whether the plans of this caller have to be checked. */
-  public boolean isCheckedFor(Caller caller) {
+  /**
+   * Returns whether this caller's statements need a rights check. They do if checks are turned on,
+   * or if the caller's token is read-only.
+   */
+  public boolean requiresRightsCheck(Caller caller) {
     return mode != Mode.OFF || caller.hasReadOnlyToken();
   }
 

@@ -70,7 +70,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
     return "GRANT " + right + on + " TO " + user;
   }
 
-  /** Returns the grant that would give this right to the user. */
+  /** Returns this right as a grant to the caller, in the format for messages to Libra. */
   public GrantMessages.Grant toMessage() {
     return new Grants.Grant(right, object, caller.name()).toMessage();
   }

@@ -34,15 +34,12 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
 
-  /**
-   * The object on which {@link Right#CODE} is granted. There is only one, because the right covers
-   * all user code.
-   */
+  /** Stands for all user code. {@link Right#CODE} is always granted on this one object. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
   /** Returns a catalog, schema or table. {@code owner} may be null. */
   public static Securable catalogObject(Kind kind, List<String> name, String owner) {
-    // This runs for every statement, and a stream would be several times slower than the loop.
+    // Use a loop, because this runs for every statement and a Java stream is several times slower.
     String[] lowerCase = new String[name.size()];
     for (int i = 0; i < lowerCase.length; i++) {
       lowerCase[i] = name.get(i).toLowerCase(Locale.ROOT);
@@ -75,7 +72,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return new Securable(Kind.COMMAND, List.of(name), "");
   }
 
-  /** Returns the object of a grant that Libra has sent. */
+  /** Returns the catalog, schema, table or other object that a grant from Libra refers to. */
   public static Securable of(GrantMessages.Grant grant) {
     Kind kind = Kind.valueOf(grant.kind());
     return kind == Kind.PATH ? path(grant.name().get(0)) : new Securable(kind, grant.name(), "");

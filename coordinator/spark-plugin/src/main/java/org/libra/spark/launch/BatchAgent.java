@@ -30,7 +30,8 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   }
 
   /**
-   * Exits when the main thread fails. Otherwise any remaining thread would keep the batch running.
+   * Exits the JVM when the main thread fails. Otherwise the program's other threads could keep the
+   * batch running.
    */
   @Override
   public void uncaughtException(Thread main, Throwable error) {

@@ -19,8 +19,8 @@ import org.apache.spark.util.Utils;
 
 /**
  * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does
- * in cluster mode. In client mode, {@code spark-submit} neither does that nor applies aliases such
- * as {@code a.conf#b.conf}.
+ * in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. It also
+ * ignores aliases there, such as the {@code b.conf} in {@code a.conf#b.conf}.
  *
  * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in
  * a separate process.
@@ -35,7 +35,7 @@ public final class BatchFiles {
 
   private final Path work;
 
-  /** The arguments of {@code spark-submit}. Options with their values come first. */
+  /** The arguments of {@code spark-submit}. The list starts with pairs of option name and value. */
   private final List<String> arguments;
 
   public BatchFiles(Path work, List<String> arguments) {
@@ -76,8 +76,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns whether the entry names one existing local file or folder, or one remote URL without
-     * wildcards. Spark handles all other entries itself.
+     * Returns whether this entry names exactly one file or folder: a local path that exists, or a
+     * remote URL without wildcards. Other entries are left to Spark.
      */
     boolean isSingle() {
       return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
@@ -93,8 +93,10 @@ public final class BatchFiles {
   }
 
   /**
-   * Links or copies local files into the working folder. Returns the arguments for {@link #main},
-   * which downloads remote files and unpacks archives; empty if there are none.
+   * Links or copies local files into the working folder. Remote files and archives are left to
+   * {@link #main}.
+   *
+   * @return the arguments for {@link #main}; empty if it has nothing to do
    */
   public List<String> placeLocalFiles() throws IOException {
     List<String> rest = new ArrayList<>();
@@ -106,8 +108,8 @@ public final class BatchFiles {
         } else if (file.alias().isEmpty() || Files.isDirectory(file.local())) {
           Files.createSymbolicLink(work.resolve(file.name()), file.local());
         } else {
-          // Copy a file that has an alias. Spark would resolve a symbolic link, and use the
-          // original name instead of the alias.
+          // The file has an alias, so copy it instead of linking it. Spark would follow a link and
+          // use the file's original name, not the alias.
           Files.copy(file.local(), work.resolve(file.name()));
         }
       }
@@ -125,8 +127,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Avoids a name clash: if an archive unpacks into a folder of its own name, moves the archive out
-   * of the working folder. The archive stays if the batch also lists it as a file or jar.
+   * Moves an archive out of the working folder if it would be unpacked into a folder with the same
+   * path as the archive file. The archive stays if the batch also lists it as a file or jar.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());
@@ -142,8 +144,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Returns the {@code spark-submit} arguments, with each aliased file replaced by its renamed
-   * copy. Call this after all files are in place.
+   * Returns the {@code spark-submit} arguments. Each {@code file#alias} in {@code --files} is
+   * replaced by the path of its copy in the working folder. Call this after all files are in place.
    */
   public List<String> submitArguments() {
     List<String> files = new ArrayList<>();

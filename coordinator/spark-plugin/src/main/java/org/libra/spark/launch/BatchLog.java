@@ -29,14 +29,14 @@ public final class BatchLog {
   private static final int CONFLICT = 409;
 
   /**
-   * The time slice for sending to one node. It keeps a slow node from blocking the other nodes and
-   * the heartbeats.
+   * How long the driver sends log data to one coordinator before it turns to the next. The limit
+   * keeps a slow coordinator from delaying the others and the heartbeats.
    */
   private static final long TURN_MS = 5_000;
 
   /**
-   * The local log is truncated once it exceeds Libra's size limit by this many bytes. The margin
-   * keeps the error messages at the end of the log.
+   * How many bytes the local log may grow beyond Libra's size limit before it is truncated. This
+   * margin leaves room for the program's last error messages.
    */
   private static final long MAX_REST = 16 << 20;
 

@@ -24,19 +24,19 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * The program of a batch, which runs as a process of its own beside the driver.
+ * Starts, watches and stops the user's batch program, which runs in a separate process.
  *
- * <p>A shell script is its parent, and keeps the exit code in a file. So the end of the program is
- * known even if the driver is killed. All files are in the folder of the batch: the program's
- * working directory, its output and its exit code.
+ * <p>A wrapper shell script starts the program and writes its exit code to a file. So if the
+ * batch's driver is killed, a replacement driver can still read the exit code. The batch's folder
+ * holds that file, the program's output and its working directory.
  */
 public final class BatchProgram {
   private static final Logger LOG = LoggerFactory.getLogger(BatchProgram.class);
 
   /**
-   * The wrapper script. It runs its arguments as a command, and writes its own pid and the exit
-   * code to files. It must start no helper process, because {@link #terminate} kills all its
-   * children.
+   * The wrapper script. It writes its own pid to a file, runs the program, and writes the exit code
+   * to another file. It must start no other process, because {@link #terminate} treats every child
+   * of the script as part of the program.
    */
   private static final String SCRIPT =
       """
@@ -46,8 +46,8 @@ public final class BatchProgram {
       """;
 
   /**
-   * The files in a batch's folder, in the order of deletion. {@code started} is last, because it
-   * keeps a replacement driver from running the program again.
+   * The files in a batch's folder, in the order of deletion. The marker file {@code started} is
+   * deleted last, because it keeps a replacement driver from running the program again.
    */
   private static final List<String> FILES =
       List.of(
@@ -100,8 +100,8 @@ public final class BatchProgram {
   }
 
   /**
-   * Creates an empty working directory. A driver that was killed before the program's start may
-   * have left files.
+   * Creates an empty working directory for the program. It first deletes any files that a killed
+   * driver has left there.
    */
   public static Path createEmptyWorkFolder(Path folder) throws IOException {
     delete(workFolder(folder));
@@ -294,7 +294,8 @@ public final class BatchProgram {
       return List.of();
     }
     ProcessHandle script = process();
-    // Once the script has exited, its pid may have been reused by an unrelated process.
+    // Use the wrapper script's descendants only while the script runs. After it has exited, an
+    // unrelated process may have the same pid.
     boolean isRunning = script != null && number("exit").isEmpty();
     Stream<ProcessHandle> descendants = isRunning ? script.descendants() : Stream.empty();
     Stream<ProcessHandle> byEnvironment =
@@ -306,8 +307,8 @@ public final class BatchProgram {
   }
 
   /**
-   * Returns whether the environment of the process names this batch's folder. This works only on
-   * Linux.
+   * Returns whether a process belongs to this batch: it has inherited the environment variable that
+   * names the batch's folder. This works only on Linux.
    */
   private boolean hasInheritedFolder(ProcessHandle process) {
     try {

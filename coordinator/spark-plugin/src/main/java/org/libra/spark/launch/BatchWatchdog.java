@@ -9,8 +9,8 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * A shell script that starts a new driver if this one is killed. The new driver has the same name,
- * so Libra treats it as the same driver.
+ * Runs a shell script that restarts the batch's driver if the driver is killed. The new driver gets
+ * the id of the old one, so Libra treats them as the same driver.
  */
 public final class BatchWatchdog {
   private static final Logger LOG = LoggerFactory.getLogger(BatchWatchdog.class);
@@ -56,8 +56,8 @@ public final class BatchWatchdog {
   }
 
   /**
-   * Returns a watchdog that does nothing. A restarted driver uses it, because the original watchdog
-   * still watches that driver.
+   * Returns a watchdog that does nothing. A restarted driver needs no watchdog of its own, because
+   * the script that restarted it is still watching.
    */
   public static BatchWatchdog noOp() {
     return new BatchWatchdog(OutputStream.nullOutputStream());

@@ -158,8 +158,8 @@ public final class CoordinatorClient {
    */
   private int fetch(String url, Path file, Duration maxSilence, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
-    // Delete the file first: an abandoned download may still be writing to it, and must not corrupt
-    // the new one.
+    // Delete the file instead of overwriting it. An abandoned download may still have it open, and
+    // would corrupt the new download.
     Files.deleteIfExists(file);
     BodyHandler<Path> toFile =
         head ->

@@ -40,7 +40,8 @@ public final class ExecutorOutputForwarder {
   public void install() {
     System.setOut(new PrintStream(new Lines(System.out), true, StandardCharsets.UTF_8));
     System.setErr(new PrintStream(new Lines(System.err), true, StandardCharsets.UTF_8));
-    // Spark's logger still writes to the original stream, so it needs an appender of its own.
+    // Spark's logger keeps writing to the original System.err. So add an appender that forwards its
+    // warnings too.
     if (LogManager.getContext(false) instanceof LoggerContext log) {
       PatternLayout layout = PatternLayout.newBuilder().withPattern("%p %c{1}: %m%n%ex").build();
       Appender appender =

@@ -49,8 +49,8 @@ public final class FailureLines {
         lines.add(line.length() > MAX_LINE ? line.substring(0, MAX_LINE) : line);
       }
     }
-    // Keep the first and the last lines: Java names the exception at the top, and Python at the
-    // bottom.
+    // Drop lines after the first until the text fits. Java names the exception in the first line,
+    // and Python in the last.
     while (lines.size() > MAX_LINES) {
       lines.remove(1);
     }

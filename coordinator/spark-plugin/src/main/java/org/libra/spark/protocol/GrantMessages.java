@@ -47,8 +47,7 @@ public final class GrantMessages {
    * What the catalog knows about a table, a schema or a catalog.
    *
    * @param exists false only if the catalog says that there is no such object
-   * @param owners the creators of the object and of its schema. Each is given as an {@code OWN}
-   *     grant
+   * @param owners one {@code OWN} grant for the object's creator, and one for its schema's creator
    */
   public record ObjectInfo(boolean exists, List<Grant> owners) {}
 }

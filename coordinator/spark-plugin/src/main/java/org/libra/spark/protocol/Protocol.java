@@ -59,11 +59,11 @@ public final class Protocol {
 
   /**
    * The prefix of the config key that returns the {@link GrantMessages.ObjectInfo} of a table,
-   * schema or catalog. The rest of the key is a grant in JSON, which names the object.
+   * schema or catalog. A grant in JSON follows the prefix, and says which object to look up.
    */
   public static final String OBJECT_INFO_KEY_PREFIX = "libra.object/";
 
-  /** Reading this key returns the rights that were missing in rights checks since the last read. */
+  /** Reading this config key returns the rights that users have lacked since the previous read. */
   public static final String MISSING_RIGHTS_KEY = "libra.missing-rights";
 
   /**
@@ -85,7 +85,8 @@ public final class Protocol {
   public static final String PLUGIN_CALL_HEADER = "libra-call";
 
   /**
-   * The gRPC header with the oldest revision of the pools and rights that a statement may run with.
+   * The gRPC header that says which revision of the pools and rights a statement needs. A server
+   * that has only an older revision refuses the statement.
    */
   public static final String MIN_REVISION_HEADER = "libra-revision";
 

@@ -49,15 +49,16 @@ public final class SessionObjectFormats {
    * The request that created a view or a function. Either {@code sql} or {@code command} is set.
    *
    * @param command a serialized Spark Connect command
-   * @param fingerprint verifies the object after a replay; null if no check is needed, or if an
-   *     older plug-in recorded the request
+   * @param fingerprint is used to check that replaying the request creates the same object; null if
+   *     no check is needed, or if an older plug-in recorded the request
    */
   public record RecordedCall(
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}
 
   /**
-   * Identifies a view or function, to verify that a replay on another server has created the same
-   * one. A function has only {@code className}; a view has all other fields.
+   * A summary of a view or function. After a restore on another server, it shows whether the
+   * restored object equals the original. For a function, only {@code className} is set. For a view,
+   * all other fields are set.
    *
    * @param sparkVersion the version of Spark that resolved the view
    * @param planHash a hash of the resolved plan

@@ -23,8 +23,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class CheckProcedureRights extends Rule<LogicalPlan> {
   /**
-   * Iceberg procedures that change only the table in their first argument. The table's owner may
-   * call them.
+   * The Iceberg procedures that the owner of a table may call. Each affects only the table that its
+   * first argument names.
    */
   private static final Set<String> OF_TABLES =
       Set.of(
@@ -52,7 +52,7 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
     }
     Grants grants = Grants.current();
     Caller caller = Caller.current();
-    if (grants.isCheckedFor(caller)) {
+    if (grants.requiresRightsCheck(caller)) {
       List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
       String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
       ObjectNames names = new ObjectNames(session);

@@ -63,8 +63,8 @@ public final class ConnectPlanInspector {
   }
 
   /**
-   * Returns the rights that a request needs for actions that Spark's analyzer never sees. {@link
-   * RequiredRights} finds all other rights.
+   * Returns the rights needed for the parts of a request that bypass Spark's analyzer, such as
+   * saving an ML model. {@link RequiredRights} finds the rights for analyzed plans.
    */
   static List<RequiredRight> needs(Message request, Caller caller) {
     Set<RequiredRight> needs = new LinkedHashSet<>();

@@ -59,8 +59,8 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the schema with its catalog wrapped in a proxy. The proxy lists only the tables that
-   * the caller may see.
+   * Returns a copy of the resolved schema whose catalog is a proxy. The proxy lists only the tables
+   * that the caller may see.
    */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();

@@ -21,8 +21,8 @@ final class GrantChange implements ExternalCommandRunner {
   /**
    * A user or group that the statement names.
    *
-   * @param isUser whether the word USER precedes the name. Without that word, Libra may take the
-   *     name for a group
+   * @param isUser whether the keyword USER precedes the name. If not, the name may also mean a
+   *     group
    */
   record Principal(String name, boolean isUser) {}
 

@@ -94,8 +94,8 @@ public final class GrantStatements {
   }
 
   /**
-   * Returns a plan that throws this error when it runs. The parser cannot throw the error itself,
-   * because its interface does not declare it.
+   * Returns a plan that throws this error when it runs. The parser cannot throw it directly,
+   * because {@code ParserInterface} does not declare this checked exception.
    */
   private static LogicalPlan failing(Exception error) {
     ExternalCommandRunner runner =

@@ -68,7 +68,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
       // Prevent privilege escalation: a view runs with its owner's rights, so a non-administrator
       // who replaces it must become its owner.
       boolean wouldGainRights =
-          Grants.current().isCheckedFor(Caller.current()) && !Caller.current().isAdmin();
+          Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
       return wouldGainRights
           ? null
           : find(() -> CatalogLookupResult.ownerOfTable(view.name(), session));

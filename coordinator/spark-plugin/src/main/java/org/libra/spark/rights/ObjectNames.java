@@ -38,8 +38,8 @@ final class ObjectNames {
   }
 
   /**
-   * Resolves the table name in a procedure's argument. If the name cannot be parsed, returns the
-   * catalog, so that the caller needs rights on the whole catalog.
+   * Resolves the table name in a procedure's argument. If the name cannot be parsed, this returns
+   * the catalog instead. The user then needs the right on the whole catalog.
    */
   Securable tableIn(Securable catalog, String table) {
     try {

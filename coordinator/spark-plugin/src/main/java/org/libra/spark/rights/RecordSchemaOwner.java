@@ -16,8 +16,8 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Records the creator of a schema in a property of the schema.
  *
- * <p>Spark records an owner too. But a Hive metastore stores the user that runs Spark as the owner
- * of each schema.
+ * <p>Spark's own owner field is of no use for this: a Hive metastore always sets it to the user
+ * that runs Spark.
  */
 public final class RecordSchemaOwner extends Rule<LogicalPlan> {
   private static final String OWNER = "libra.owner";

@@ -92,8 +92,8 @@ public final class RequiredRights {
       Pattern.compile("location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
   /**
-   * The data sources whose location can be checked against PATH grants. Their data is in the
-   * table's folder, or at the path or URL in their options.
+   * The data sources that keep their data at a known location: the table's folder, or a path or URL
+   * in the options. That location can be checked against PATH grants.
    */
   private static final Set<String> SOURCES_WITH_PLACE =
       Set.of(
@@ -282,8 +282,7 @@ public final class RequiredRights {
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
-      // A resolved table or view appears here when a statement reads its metadata. That needs
-      // SELECT too.
+      // The statement reads only the metadata of this table or view. That needs SELECT too.
       target(plan, new Demand(Right.SELECT, false), caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
@@ -369,8 +368,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Requires CREATE on the target schema if a RENAME moves a table there. Some catalogs allow such
-   * a move.
+   * Requires the CREATE right on the new schema if a RENAME moves a table to another schema. Some
+   * catalogs allow such a move.
    */
   private void addNewSchema(RenameTable rename, Caller caller) {
     List<String> name = CollectionConverters.asJava(rename.newName());
@@ -529,8 +528,8 @@ public final class RequiredRights {
       named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
     }
     if (writes.stream().noneMatch(it -> it.name().equals(name))) {
-      // Require the right even though the table was not found. A case-sensitive catalog may have
-      // the table under another spelling.
+      // The lookup did not find the table, but require the right anyway. The name is in lower case,
+      // and a case-sensitive catalog may have the table under another spelling.
       need(demand.right(), table, caller);
     }
   }
@@ -559,7 +558,8 @@ public final class RequiredRights {
     // Spark ignores temporary views there.
     boolean isTemporary =
         !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
-    // The new name in a RENAME needs no right, because the table stays in its schema.
+    // Two kinds of names need no right: a temporary view, and the new name in a RENAME, because the
+    // renamed table stays in its schema.
     if (field.equals("newName") || isTemporary) {
       return;
     }
@@ -592,8 +592,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights that a command needs for its table definition. The table's location and data
-   * source need rights only if they are new or changed.
+   * Adds the rights needed to create or alter a table with this definition. The location and the
+   * data source are checked only if they are new or changed.
    */
   private void definition(CatalogTable table, Demand demand, Caller caller) {
     TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
@@ -625,8 +625,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Requires the PATH right on a whole data source, such as Kafka, if its options do not reveal
-   * which data it accesses.
+   * Requires the PATH right on a whole data source, such as Kafka, if the source has no path or URL
+   * that could be checked instead.
    */
   private void provider(String name, Caller caller) {
     String source = name.toLowerCase(Locale.ROOT);

@@ -40,8 +40,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   private static final String SQL_STATE = "42501";
 
   /**
-   * The prefix of the settings that define catalogs. Setting them is restricted, because a session
-   * could redirect a table name to other data.
+   * The prefix of the settings that define catalogs. Only administrators may set them, because they
+   * can point a table name at other data.
    */
   private static final String CATALOGS = "spark.sql.catalog.";
 
@@ -65,8 +65,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Checks a plan just before its execution. */
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // Skip plans that an already checked command runs internally. Test for a SQL execution first,
-    // because inspecting the stack is slow.
+    // Skip the internal plans of a command, because the command itself was already checked.
+    // isPartOfCommand() inspects the stack and is slow, so the cheap test comes first.
     boolean isInExecution =
         session.sparkContext().getLocalProperty(SQLExecution.EXECUTION_ID_KEY()) != null;
     if (isInExecution && isPartOfCommand()) {
@@ -93,7 +93,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
       checkSetting(set.kv().get()._1(), grants, Caller.current());
     }
-    if (grants.isCheckedFor(Caller.current())) {
+    if (grants.requiresRightsCheck(Caller.current())) {
       RequiredRights needs = new RequiredRights(session, grants);
       needs.add(plan, Caller.current());
       refuse(needs, grants);
@@ -102,14 +102,15 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   private static void refuse(RequiredRights needs, Grants grants) {
     Caller caller = Caller.current();
-    if (grants.isCheckedFor(caller)) {
+    if (grants.requiresRightsCheck(caller)) {
       refuseOwnPlan(needs.missing(), grants, caller);
     }
   }
 
   /**
-   * Refuses a top-level plan if rights are missing. Spark also builds internal plans for views,
-   * commands and cache refreshes. These are skipped, because the enclosing statement is checked.
+   * Refuses the user's own plan if rights are missing. It does nothing for the internal plans that
+   * Spark builds for views, commands and cache refreshes, because the user's statement is checked
+   * as a whole.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
@@ -130,8 +131,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refuses a SET statement that would define a catalog. Libra itself checks the settings that
-   * clients send without SQL.
+   * Refuses a SET statement that would define a catalog. Clients can also change settings without
+   * SQL, but Libra's coordinator checks those requests.
    */
   private static void checkSetting(String key, Grants grants, Caller caller) {
     if (key.startsWith(CATALOGS) && grants.isEnforcedFor(caller) && !caller.isAdmin()) {
@@ -150,7 +151,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   public static boolean closeIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
-    if (!grants.isCheckedFor(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
+    if (!grants.requiresRightsCheck(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
       return false;
     }
     List<RequiredRight> missing = new ArrayList<>(needs(request, caller));
@@ -252,8 +253,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark is analyzing the query of a view. Checking it now would use the caller's
-   * rights instead of the owner's, so it is checked later with the whole plan.
+   * Returns whether Spark is analyzing the query inside a view. That query must be checked against
+   * the view's owner, not the caller. So the check waits until the whole plan is analyzed.
    */
   private static boolean isInsideView() {
     return CallStack.isInViewResolution();

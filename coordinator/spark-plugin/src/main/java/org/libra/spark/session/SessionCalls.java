@@ -44,7 +44,10 @@ import scala.Option;
 final class SessionCalls {
   private static final int MAX_NOTED = 1_000;
 
-  /** How long a recorded request is kept while its object does not exist yet. */
+  /**
+   * How long a recorded request is kept if the view or function that it should create never
+   * appears.
+   */
   private static final Duration NOTED_FOR = Duration.ofMinutes(10);
 
   private static final Pattern CREATE = word("CREATE");
@@ -53,8 +56,8 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * Patterns for the text of SQL scripts and {@code EXECUTE IMMEDIATE}, whose inner statements are
-   * not visible in the parsed plan.
+   * This pattern and the next search the text of SQL scripts and {@code EXECUTE IMMEDIATE}. The
+   * parsed plan does not show the statements inside those.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
 
@@ -120,8 +123,8 @@ final class SessionCalls {
   }
 
   /**
-   * Returns false if the plan certainly creates no object. This is a fast test before {@link
-   * #note}.
+   * Returns whether the plan may create a session object, such as a temporary view. If not, callers
+   * can skip the slower {@link #note}.
    */
   static boolean mayCreate(Plan plan) {
     return !plan.hasRoot() || isWorthParsing(plan.getRoot().getSql().getQuery());

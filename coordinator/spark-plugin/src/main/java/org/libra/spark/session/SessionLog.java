@@ -13,12 +13,12 @@ import java.util.stream.Stream;
 import org.libra.spark.protocol.Json;
 
 /**
- * The changes of a session since it was opened, in order. Applying them to a new session gives an
- * equal session.
+ * The changes of a session since it was opened, in order. Replaying them in a new session recreates
+ * this session's state.
  *
- * <p>An entry stays as long as the session's state depends on it. For example, Spark resolves the
- * names in a DataFrame when its view is created. So the log keeps the older objects that the view
- * used, even if they were replaced later.
+ * <p>An entry is kept as long as the state depends on it. For example, a DataFrame view keeps using
+ * the objects that existed when it was created. So the log keeps their entries, even after those
+ * objects are replaced.
  */
 final class SessionLog {
   /** The kind of the log entries that mark an object as not restorable on another server. */
@@ -116,8 +116,9 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a replay still needs {@code entry}, although {@code later} has replaced it. It
-   * is needed if {@code later} reads it, or if a request that ran between the two may depend on it.
+   * Returns whether a replay still needs {@code entry}, although {@code later} has replaced it.
+   * That is so if {@code later} builds on the old definition, or if a request before {@code later}
+   * may have used the old definition.
    */
   private boolean isNeeded(Entry entry, Entry later, List<Entry> calls) {
     return (later.call != null && later.call.readsPredecessor)
@@ -125,9 +126,9 @@ final class SessionLog {
   }
 
   /**
-   * Drops removal entries that have no effect, because no earlier entry creates their object.
-   * Removals of settings, the schema and the path are kept, because a new session may start with
-   * values for these.
+   * Drops each entry that removes an object which no earlier entry creates. Entries that unset a
+   * setting, the current schema or the search path stay, because a new session may start with a
+   * value for those.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();
@@ -142,8 +143,8 @@ final class SessionLog {
   }
 
   /**
-   * Returns whether a recorded request may depend on an object. Indirect dependencies are not
-   * tracked. So the answer is also true if the request mentions any other object of the session.
+   * Returns whether a recorded request may depend on the given object. A request that mentions any
+   * other session object counts too, because that object may in turn use the given one.
    */
   private boolean depends(Entry call, Entry object) {
     return call.mentions(object)

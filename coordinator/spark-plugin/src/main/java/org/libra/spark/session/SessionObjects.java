@@ -60,9 +60,10 @@ final class SessionObjects {
   /**
    * A snapshot of one session object.
    *
-   * @param identity compared with {@code equals} to detect a change of the object
-   * @param definition supplies the JSON from which the object can be recreated, or null if Spark
-   *     has not kept it
+   * @param identity a value that changes when the object changes; snapshots compare it by
+   *     {@code equals}
+   * @param definition returns the JSON from which the object can be recreated. It returns null if
+   *     Spark has not kept the definition
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
@@ -179,8 +180,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // Older plug-ins recorded no fingerprint, and could lose the earlier definition of a view.
-    // If view v now reads a table v, it may have meant that earlier view. So reject it.
+    // Without a fingerprint, reject a view that now reads a table of its own name. The original may
+    // have read an earlier view of that name, which older plug-ins did not keep.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -303,8 +304,8 @@ final class SessionObjects {
   }
 
   private void register(String name, String definition) {
-    // Spark stores a SQL function's text in chunks, each prefixed with a three-digit index. Store
-    // the whole definition as chunk 000.
+    // Spark expects a SQL function's definition in chunks, each prefixed with a three-digit index.
+    // Pass the whole definition as the single chunk 000.
     FunctionResource text = new FunctionResource(FileResource$.MODULE$, "000" + definition);
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new FunctionIdentifier(name));

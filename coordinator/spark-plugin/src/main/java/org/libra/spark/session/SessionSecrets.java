@@ -118,7 +118,7 @@ final class SessionSecrets {
     FileSystem files = folder.files(keys);
     FileStatus[] known = files.exists(keys) ? files.listStatus(keys) : new FileStatus[0];
     for (FileStatus file : known) {
-      // Use only a complete key file. Another server may still be writing a shorter one.
+      // Skip key files that are too short, because another server may still be writing them.
       if (file.getLen() == KEY_BYTES) {
         return file.getPath().getName();
       }

@@ -55,8 +55,8 @@ final class SessionState {
   /** Deletes the uploads of a closed session. */
   synchronized void end() {
     uploads.delete(log);
-    // Uploads are reference-counted across sessions. Clear the log so that a second end() does not
-    // release them again.
+    // Clear the log, so that a second call of end() does nothing. Otherwise it could delete uploads
+    // that a cloned session still uses.
     log = new SessionLog(log.last(), List.of());
   }
 
@@ -104,8 +104,8 @@ final class SessionState {
     // The error of each object that could not be restored, by kind and name.
     Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
-      // A cloned session already has the views and functions, so skip them. Replaying a view that
-      // builds on its earlier definition would apply it twice.
+      // A cloned session already has the views and functions of the original, so do not replay
+      // them. A view that is defined on top of its own earlier definition would be applied twice.
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
@@ -127,8 +127,8 @@ final class SessionState {
         (object, error) -> {
           fail(object.get(0) + " " + object.get(1), error, failed);
           if (canBeCall(object.get(0))) {
-            // Log the object that failed to restore as removed, so that the next failover does not
-            // report the same error again.
+            // The object could not be restored. Log it as removed, so that the next failover does
+            // not report the same error again.
             log.add(object.get(0), object.get(1), "", null);
           }
         });
@@ -170,8 +170,8 @@ final class SessionState {
 
   private void repeat(SessionLog.Entry entry) throws Exception {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
-    // An older object of this name may have been restored for the objects that depend on it. Drop
-    // it first, unless the new definition may be built on it.
+    // The replay may already have restored an older object of this name. Drop the older object
+    // first, unless the new definition may read from it.
     if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
       objects.drop(entry.kind(), entry.name());
     }

@@ -39,8 +39,8 @@ public final class SessionStates {
   private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
 
   /**
-   * How long this server refuses the calls of a session that is moving away. By then the move has
-   * ended, and Libra needs access again to cancel leftover statements.
+   * How long this server refuses the calls of a session that is moving to another server. The
+   * refusal must end, so that Libra can cancel the statements that the session has left here.
    */
   private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -60,10 +60,10 @@ public final class SessionStates {
 
   /**
    * Restores the state that a session had on another server, and records its changes from then on.
-   * If Libra repeats the call because it got no answer, nothing is restored again.
+   * A repeated call restores nothing again, so Libra can safely retry.
    *
-   * @return a JSON list of the objects that could not be restored. An empty text means that there
-   *     is no such session. JSON's null means that the session's state cannot be recorded
+   * @return a JSON list of the objects that could not be restored; {@code ""} if there is no such
+   *     session; {@code "null"} if the session's state cannot be recorded
    */
   public static String restoreAndTrack(SessionMessages.RestoreRequest request) {
     SessionHolder holder = holder(request.user(), request.session());

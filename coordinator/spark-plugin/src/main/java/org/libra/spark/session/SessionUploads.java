@@ -52,8 +52,8 @@ final class SessionUploads {
   private static final int KEY_BYTES = 32;
 
   /**
-   * The suffix of the folder that holds an upload's reference count: one empty file for each
-   * additional session that uses it.
+   * The name suffix of the folder that counts the references to an upload. The folder has one empty
+   * file for each cloned session that shares the upload.
    */
   private static final String SHARED = ".shared";
 
@@ -205,8 +205,9 @@ final class SessionUploads {
   }
 
   /**
-   * Decrements an upload's reference count, or deletes the file if this was its last user. In an
-   * object store two concurrent decrements can count as one, which only leaks the file.
+   * Releases one reference to an upload, and deletes the file if no other session uses it. In an
+   * object store, two concurrent releases can remove the same reference. The file is then never
+   * deleted, which only wastes space.
    */
   private void release(Path file) throws IOException {
     FileSystem files = folder.files(file);

@@ -226,8 +226,8 @@ final class ViewFingerprint {
   }
 
   /**
-   * Adds the rows of a LocalRelation to the hash. These rows can be query results, because Spark
-   * evaluates calls such as {@code tail} while it resolves a DataFrame.
+   * Adds the rows of a LocalRelation to the hash. The rows may differ after a restore, because they
+   * can be the result of a query, as with {@code tail}.
    */
   private void addRows(LocalRelation local) {
     UnsafeProjection toBytes = null;

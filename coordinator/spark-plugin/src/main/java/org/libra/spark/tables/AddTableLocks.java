@@ -51,8 +51,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the commands that a plan runs. A statement with several INSERTs has several, and a
-   * query has none.
+   * Returns the commands that a plan runs: none for a query, and several for a multi-table INSERT.
    */
   static List<LogicalPlan> commands(LogicalPlan plan) {
     LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
@@ -144,8 +143,8 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
-    // Spark refuses to create a managed table, or to run CREATE TABLE AS with a LOCATION, in a
-    // non-empty folder. Register the table, so that leftovers of a crash are removed first.
+    // Spark needs an empty folder for a managed table, and for CREATE TABLE AS with a LOCATION.
+    // Register the table, so that files left by a crashed attempt are deleted first.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
     }
@@ -153,7 +152,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
 
   /**
    * Throws if {@code saveAsTable} in overwrite mode would delete files that its own query reads.
-   * Spark's check misses subqueries, reads by path, and some uncached tables.
+   * Spark has such a check too, but it misses subqueries, reads by path, and some uncached tables.
    */
   private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
     CatalogTable table = LockedCommand.table(name, session);

@@ -21,13 +21,13 @@ import org.slf4j.LoggerFactory;
 /**
  * A read-write lock between Spark servers, made of empty files in a shared folder.
  *
- * <p>It uses Lamport's bakery algorithm: each contender creates a numbered ticket file, and waits
- * until no conflicting ticket has a lower number. The file system must list new files at once, but
- * needs neither atomic creation nor modification times.
+ * <p>It uses Lamport's bakery algorithm. Each contender creates a numbered file, called its ticket.
+ * It gets the lock when no conflicting ticket has a lower number. The file system must list new
+ * files at once, but needs neither atomic creation nor modification times.
  *
- * <p>Each contender also writes heartbeat files. A waiter deletes a ticket that has had no new
- * heartbeat for {@link #DEAD_AFTER_NANOS}. A deleted ticket is never recreated, so its owner can
- * detect the loss.
+ * <p>Each contender also writes heartbeat files. If they stop for {@link #DEAD_AFTER_NANOS}, a
+ * waiting contender deletes the ticket. A deleted ticket is never recreated, so its owner can
+ * detect that it has lost the lock.
  */
 public final class FileSystemLock {
   private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
@@ -35,13 +35,14 @@ public final class FileSystemLock {
   private static final long DEAD_AFTER_NANOS = TimeUnit.SECONDS.toNanos(20);
   private static final long FIRST_PAUSE_MS = 5;
   private static final long LONGEST_PAUSE_MS = 200;
-  // The file name prefix of a lock ticket. Do not change this or the name parts below: other
-  // releases of the plug-in read the same files.
+  // The name prefix of a ticket: the file that holds a contender's place in the lock's queue. Do
+  // not change it or the name parts below, because other plug-in releases read the same files.
   private static final String TICKET = "turn-";
 
   /**
-   * The file name prefix of a lock ticket that is still choosing its number. Other contenders wait
-   * for this ticket, because its number may turn out lower than theirs.
+   * The name prefix of the file that a contender keeps while it chooses its number in the lock's
+   * queue. Other contenders wait until the file is gone, because that number may be lower than
+   * theirs.
    */
   private static final String CHOOSING = "turn-choosing-";
 
@@ -55,7 +56,7 @@ public final class FileSystemLock {
   private final Path folder;
   private final boolean isExclusive;
 
-  /** The suffix of the file names of this lock's ticket and heartbeats. */
+  /** A random id that ends the name of each file that this object creates. */
   private final String id = UUID.randomUUID().toString();
 
   private final CountDownLatch released = new CountDownLatch(1);
@@ -76,7 +77,7 @@ public final class FileSystemLock {
    * Waits until this server has the lock.
    *
    * @param table what the lock protects, for messages to users
-   * @param folder the folder for the lock's ticket files; other files in it are ignored
+   * @param folder the folder for the lock's files; other files in it are ignored
    * @param isExclusive false for a shared lock
    */
   @SuppressWarnings("try")
@@ -96,8 +97,8 @@ public final class FileSystemLock {
   }
 
   private void chooseNumber() throws IOException {
-    // Put the operation id into the file name, so that waiters can report who blocks them. Batches
-    // have no such id.
+    // Put the operation id into the lock file's name, so that waiting statements can report which
+    // operation blocks them. The id is empty in a batch program.
     String name =
         (isExclusive ? EXCLUSIVE : SHARED) + DriverContext.requestId() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
@@ -112,8 +113,8 @@ public final class FileSystemLock {
     Folders.createEmptyFile(fs, numbered);
     ticket = numbered;
     if (!fs.delete(choosing, false)) {
-      // Another server has deleted this ticket's "choosing" file as expired, and may already hold
-      // the lock. So the ticket is invalid.
+      // The "choosing" file is already gone: another server deleted it, because this server seemed
+      // dead. The other server may now hold the lock, so give up.
       throw lost();
     }
   }
@@ -121,8 +122,8 @@ public final class FileSystemLock {
   private void await() throws IOException, InterruptedException {
     Map<Path, Observed> observed = new HashMap<>();
     long pauseMs = FIRST_PAUSE_MS;
-    // List the tickets twice, because a listing is not atomic. One listing can miss a ticket while
-    // its "choosing" file is replaced by its numbered file.
+    // Check twice, because listing a folder is not atomic. A single listing can miss a contender
+    // that is just replacing its "choosing" file by its numbered file.
     while (hasOthersBefore(observed) || hasOthersBefore(observed)) {
       Thread.sleep(pauseMs);
       pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
@@ -130,7 +131,8 @@ public final class FileSystemLock {
   }
 
   /**
-   * The last observed modification time and heartbeat files of another ticket.
+   * The signs of life last seen from another contender for the lock: the modification time of its
+   * lock file, and its heartbeat files.
    *
    * @param since the {@link System#nanoTime} at which these values were first seen
    */
@@ -177,7 +179,7 @@ public final class FileSystemLock {
         .toList();
   }
 
-  /** Extracts the operation id from a ticket's file name; empty if the name has none. */
+  /** Returns the operation id in the name of a lock file; empty if the name has none. */
   private static String operation(String ticket) {
     int kind = Math.max(ticket.indexOf(EXCLUSIVE), ticket.indexOf(SHARED));
     int end = ticket.indexOf(OPERATION_END, kind);
@@ -185,8 +187,8 @@ public final class FileSystemLock {
   }
 
   /**
-   * Returns whether the named file is a conflicting ticket that is ahead of this lock's ticket in
-   * the queue.
+   * Returns whether this lock must wait for the named lock file. It must if the file is ahead in
+   * the queue or has no number yet, and at least one of the two locks is exclusive.
    */
   private boolean isBefore(String other) {
     String own = ticket.getName();
@@ -194,15 +196,15 @@ public final class FileSystemLock {
     return conflicts && (other.startsWith(CHOOSING) || other.compareTo(own) < 0);
   }
 
-  /** Returns the number of a ticket; 0 for other files. */
+  /** Returns the queue number in the name of a lock file; 0 if the name has none. */
   private static long number(String name) {
     boolean hasNumber = name.startsWith(TICKET) && !name.startsWith(CHOOSING);
     return hasNumber ? Long.parseLong(name.substring(TICKET.length(), TICKET.length() + 19)) : 0;
   }
 
   /**
-   * Starts to renew the lock. Each lock has its own thread, so that a hanging file system does not
-   * endanger the locks on other file systems.
+   * Starts the thread that writes this lock's heartbeat files. Each lock has its own thread, so
+   * that one hanging file system does not delay the heartbeats of other locks.
    */
   private void startHeartbeats() {
     Thread thread =
@@ -225,8 +227,8 @@ public final class FileSystemLock {
 
   private synchronized void renew(long count) {
     try {
-      // Stop if the ticket is gone. Writing a heartbeat could recreate the folder of a dropped
-      // table.
+      // Write no heartbeat if the lock file is gone. The table may have been dropped with its
+      // folder, and creating a heartbeat file would create that folder again.
       if (!fs.exists(ticket)) {
         return;
       }
@@ -236,8 +238,8 @@ public final class FileSystemLock {
       if (last != null) {
         fs.delete(last, false);
       }
-      // Also touch the ticket: older plug-ins check its modification time instead of heartbeat
-      // files.
+      // Also update the lock file's modification time. Older plug-ins check that time instead of
+      // the heartbeat files.
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
     } catch (IOException | RuntimeException error) {
       LOG.warn("cannot renew {}", ticket, error);
@@ -245,8 +247,8 @@ public final class FileSystemLock {
   }
 
   /**
-   * Throws if another server has broken this lock because its heartbeats stopped, for example
-   * during a long pause. Call this before each step that deletes or publishes files.
+   * Throws if this server has lost the lock. Other servers remove a lock whose heartbeats stop, for
+   * example during a long pause. Call this before each step that deletes or publishes files.
    */
   public void checkStillHeld() throws IOException {
     if (!fs.exists(ticket)) {

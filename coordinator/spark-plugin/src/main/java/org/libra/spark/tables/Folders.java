@@ -46,12 +46,12 @@ public final class Folders {
   public static void removeIfEmpty(FileSystem fs, Path folder) throws IOException {
     try {
       if ("file".equals(fs.getUri().getScheme())) {
-        // Hadoop's local delete is not atomic: it would also delete a file that appears after its
-        // check for emptiness.
+        // Use Java's delete, which fails atomically if the folder is not empty. Hadoop's local
+        // delete checks first, and would also delete a file that appears after the check.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
       } else if (list(fs, folder).length == 0) {
-        // The folder was listed first, because file systems throw different exceptions when asked
-        // to delete a non-empty folder.
+        // The listing above makes this delete rarely fail. That matters, because each file system
+        // throws a different exception for a non-empty folder.
         fs.delete(folder, false);
       }
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
@@ -65,8 +65,8 @@ public final class Folders {
   }
 
   /**
-   * Returns whether Spark ignores a file or folder of this name when it reads a table. Partitions
-   * may begin with {@code _}.
+   * Returns whether Spark ignores a file or folder of this name when it reads a table. A partition
+   * folder such as {@code _a=1} is not ignored, although it starts with an underscore.
    */
   static boolean isHidden(String name) {
     return name.startsWith(".") || (name.startsWith("_") && !name.contains("="));

@@ -20,8 +20,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
   /**
-   * Spark gives SQL functions the source {@code sql_udf}, and functions of a class the source
-   * {@code hive}.
+   * The {@code source} values of catalog functions: {@code sql_udf} for a function written in SQL,
+   * and {@code hive} for one implemented by a class.
    */
   private static final Set<String> SOURCES = Set.of("sql_udf", "hive");
 
@@ -37,8 +37,8 @@ public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
     String operation = DriverContext.requestId();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
-      // Take the catalog's lock, so that no function is evicted between Spark loading it and
-      // looking it up.
+      // Spark loads a function and then looks it up, both under the catalog's lock. Take that lock,
+      // so that the function is not evicted between the two steps.
       synchronized (state.catalog()) {
         List.of(state.functionRegistry(), state.tableFunctionRegistry())
             .forEach(InvalidateCatalogFunctions::forget);
@@ -50,8 +50,8 @@ public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
 
   private static void forget(FunctionRegistryBase<?> functions) {
     for (FunctionIdentifier name : CollectionConverters.asJava(functions.listFunction())) {
-      // Skip built-in and temporary functions. They have no schema in Spark 4.1, and are in the
-      // catalog `system` in later versions.
+      // Evict only functions that belong to a user's schema. Built-in and temporary functions have
+      // no schema in Spark 4.1, and are in the catalog `system` in later versions.
       boolean isInSchema = name.database().isDefined() && !name.catalog().contains("system");
       if (isInSchema
           && functions.lookupFunction(name).exists(info -> SOURCES.contains(info.getSource()))) {

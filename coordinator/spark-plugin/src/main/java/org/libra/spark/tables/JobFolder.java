@@ -70,10 +70,10 @@ public final class JobFolder {
   }
 
   /**
-   * Fails if somebody has deleted the files of this job.
+   * Fails if somebody has deleted this job's temporary folder.
    *
-   * <p>Tasks that ran after the deletion have created the folder again. Without this check, the job
-   * would commit only their rows.
+   * <p>The check uses a marker file, because later tasks create the folder again. Without the
+   * check, the job would commit only the rows of those later tasks.
    */
   public void checkNotDeleted() throws IOException {
     if (!fs.exists(mark)) {
@@ -100,8 +100,8 @@ public final class JobFolder {
   }
 
   /**
-   * Recreates the folder tree of {@code from} under {@code to}, without files. Returns false on
-   * finding a file directly in {@code from}, because {@code from} then has no partition folders.
+   * Recreates the folder tree of {@code from} under {@code to}, without files. Returns false if
+   * {@code from} directly contains a file, which means that it has no partition folders.
    */
   private boolean copyFolders(Path from, Path to) throws IOException {
     for (FileStatus entry : fs.listStatus(from)) {
@@ -135,7 +135,7 @@ public final class JobFolder {
   /**
    * Deletes the files of a table or partition, except those of unfinished jobs.
    *
-   * @param table the table's folder. It is kept even if it lies inside {@code folder}
+   * @param table the table's root folder. If it lies inside {@code folder}, it is emptied but kept
    */
   public static void deleteCommittedFiles(FileSystem fs, Path folder, Path table)
       throws IOException {
@@ -174,7 +174,8 @@ public final class JobFolder {
         jobs.add(String.valueOf(folderNumber(name.substring(STAGING.length()))));
       }
     }
-    // A server can die after it has created _temporary, and before it creates its job's folder.
+    // An empty _temporary folder also shows that a write has begun: the server may have died before
+    // it created the job's folder inside.
     boolean hasBegun = !jobs.isEmpty() || fs.exists(new Path(folder, TEMPORARY_FOLDER));
     // Never treat _temporary/0 as a leftover: a Spark without the plug-in writes there, and its job
     // may still be running.

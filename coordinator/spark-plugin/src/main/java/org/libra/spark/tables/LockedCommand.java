@@ -58,8 +58,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
 
   /**
-   * The local property that holds the statement's key in {@link #RUNNING}. Spark commits in another
-   * thread, which inherits the property.
+   * The local property through which Spark's commit thread finds the running command. Its value is
+   * a key of {@link #RUNNING}, and the commit thread inherits it.
    */
   private static final String PROPERTY = "libra.lockedCommand";
 
@@ -240,8 +240,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Removes the files that a server left when it died while creating a table. Otherwise Spark would
-   * refuse to create that table for ever.
+   * Removes the files of an earlier attempt to create a table, if the server died during that
+   * attempt. Spark refuses to create a table in a folder that is not empty.
    */
   private void removeFilesOfDeadWriters(Configuration conf) throws IOException {
     for (Map.Entry<TableIdentifier, Option<URI>> table : created.entrySet()) {
@@ -251,8 +251,8 @@ public final class LockedCommand implements ExternalCommandRunner {
       Path folder =
           new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
       FileSystem fs = folder.getFileSystem(conf);
-      // Do not clean an explicit LOCATION that has a _SUCCESS file: it may hold another table's
-      // data.
+      // Keep the files if the statement names a LOCATION that has a _SUCCESS file. They may be
+      // another table's data.
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
@@ -282,8 +282,9 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Creates the version marker of a managed table, or deletes the marker if the table was dropped.
-   * External tables get no marker, because the plug-in must not write next to their folders.
+   * Creates the version marker file of a managed table, or deletes it if the table was dropped. The
+   * marker lies next to the table's folder. External tables get none, because the plug-in must not
+   * write there.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
@@ -295,7 +296,8 @@ public final class LockedCommand implements ExternalCommandRunner {
         TableVersionFiles.createIfMissing(folder, conf);
       }
     } catch (Exception error) {
-      // This error is harmless: without a version, the table's files are listed for each statement.
+      // Only log the error. Without a version marker, reads are slower but still correct: each
+      // statement lists the table's files again.
       LOG.warn("cannot create or remove the version of {}", folder, error);
     }
   }
@@ -335,8 +337,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the folder for a lock's ticket files. It lies under the default schema's folder,
-   * because all servers know that location.
+   * Returns the folder for the files of a lock. It lies under the default schema's folder, because
+   * all servers know that location.
    */
   private Path lockFolder(String lock) {
     Path schema = new Path(catalog().getDatabaseMetadata("default").locationUri());
@@ -364,8 +366,8 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
     boolean isCancelled = WAITING.remove(thread) == null;
     if (isCancelled) {
-      // Clear the interrupt flag. It is still set if the thread got the lock just before the
-      // interrupt.
+      // Clear the thread's interrupt flag. It is still set if the cancellation came just after the
+      // wait had ended.
       Thread.interrupted();
       // Fail like a cancelled job, so that Libra knows that nothing was written.
       throw Errors.throwUnchecked(

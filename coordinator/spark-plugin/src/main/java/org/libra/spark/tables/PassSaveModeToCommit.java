@@ -21,8 +21,8 @@ import scala.collection.immutable.Map;
  */
 public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   /**
-   * The write option that carries the mode. It is in lower case, because Spark sometimes changes
-   * the case when it copies options into the job's settings.
+   * The write option that carries the save mode. Its name is all lower case, because Spark
+   * sometimes lower-cases option names when it copies them into the job's settings.
    */
   private static final String OPTION = "libra.save-mode";
 
@@ -33,8 +33,8 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the save mode to apply at commit if the folder has files. Partition overwrites get
-   * {@code Append}, so that other partitions survive.
+   * Returns the save mode that the commit applies if the output folder already has files. For a
+   * partition overwrite this is {@code Append}, so that the other partitions are kept.
    */
   public static SaveMode saveModeOf(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
@@ -75,8 +75,8 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark would refuse or skip the write only because unfinished jobs have files in
-   * the output folder.
+   * Returns whether the output folder holds only the files of unfinished jobs, and the save mode is
+   * ErrorIfExists or Ignore. Spark would then refuse or skip the write, although there is no data.
    */
   private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
     if (write.mode() != SaveMode.ErrorIfExists && write.mode() != SaveMode.Ignore) {

@@ -39,8 +39,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   private static final Map<FileIndex, String> LISTED_FOR = new MapMaker().weakKeys().makeMap();
 
   /**
-   * The table version at which each file list was created. While the table still has that version,
-   * the columns in the plan are up to date.
+   * The version that the table had when each FileIndex was created. If the table still has that
+   * version, a plan that uses the FileIndex has the table's current columns.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
 
@@ -53,8 +53,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the rule to run after analysis. It notes how long each new file list is valid: until
-   * the table's version changes, or only for this request.
+   * Returns the rule to run after analysis. For each new FileIndex, the rule records how long it is
+   * valid: until the table's version changes, or only for the current request.
    */
   public static RefreshFileLists afterAnalysis(SparkSession session) {
     return new RefreshFileLists(session, true);
@@ -71,16 +71,16 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
         && table.relation() instanceof HadoopFsRelation files) {
       return files.location();
     }
-    // Spark reads a file format through DataSourceV2Relation if spark.sql.sources.useV1SourceList
-    // does not list the format.
+    // A file source appears as a DataSourceV2Relation if its format is not listed in
+    // spark.sql.sources.useV1SourceList.
     return node instanceof DataSourceV2Relation table && table.table() instanceof FileTable files
         ? files.fileIndex()
         : null;
   }
 
   /**
-   * Returns true if the table's version is unchanged since this plan was resolved, so its columns
-   * are current. False if unknown.
+   * Returns whether the table is known to be unchanged since Spark resolved this relation. If so,
+   * the relation has the table's current columns.
    */
   static boolean isCurrent(LogicalRelation table, SparkSession session) {
     Version version = TableVersions.of(table, session);
@@ -99,8 +99,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
       return node;
     }
     Version version = TableVersions.of(node, session);
-    // Mark the file list as valid for this table version only if the version is older than the
-    // operation. A newer version may come from a write that the listing has missed.
+    // Tie the file list to the table's version only if that version existed before the operation
+    // began. A newer version may come from a write that ended after Spark listed the files.
     if (version != null && version.isOlderThan(DriverContext.operationStartNanos())) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
@@ -127,8 +127,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     String wanted = version == null ? request() : version.name();
     // Lock the file list, because concurrent statements of the session may share it.
     synchronized (list) {
-      // Skip the refresh if the list was made for this version or request. Always refresh if
-      // there is neither a version nor a request id.
+      // Skip the refresh if the files were already listed for this table version or this request.
+      // `wanted` is empty if neither is known, and then the list is always refreshed.
       if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
         return node;
       }
@@ -143,8 +143,9 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns a stand-in for a missing table version. It changes with each request and each write, so
-   * that a SQL script sees its own writes. It is empty if there is no request id.
+   * Returns the token that serves as the version of a table that has none. It changes with each
+   * request, and with each write so that a SQL script sees its own writes. It is empty if there is
+   * no request id.
    */
   private static String request() {
     String id = DriverContext.requestId();
@@ -152,8 +153,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refreshes a file list. If its folder is gone, keeps the old list and returns false, so that a
-   * read fails as in plain Spark instead of returning no rows.
+   * Refreshes a file list, and returns true. If the folder is gone, this keeps the old list and
+   * returns false. A read then fails as in plain Spark, instead of returning no rows.
    */
   static boolean refresh(FileIndex list, SparkSession session) {
     if (list instanceof InMemoryFileIndex
@@ -186,8 +187,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the relation with a new file list, for the output folder of a streaming query. Spark's
-   * MetadataLogFileIndex ignores {@code refresh}, so it must be replaced.
+   * Returns a copy of the relation with a new MetadataLogFileIndex. Spark uses that class to read
+   * the output of a streaming query. It ignores {@code refresh}, so it must be replaced.
    */
   private static LogicalPlan withNewLog(
       LogicalRelation table, HadoopFsRelation files, String operation) {

@@ -79,8 +79,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether this thread is rebuilding a cache entry. That needs no rights, because the
-   * user's own plan was already checked.
+   * Returns whether this thread is rebuilding a cache entry. A rebuild skips the rights check,
+   * because the statement that caused it was already checked.
    */
   public static boolean isRebuilding() {
     return Thread.holdsLock(REBUILD);
@@ -89,8 +89,9 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     CacheManager cache = session.sharedState().cacheManager();
-    // Fingerprint the source files now, during cache(). There may be no later chance: this rule
-    // does not run if a batch program fills the cache through an already planned DataFrame.
+    // A batch program is calling cache(), so record the state of the source files now. The program
+    // may fill the cache through a DataFrame that is already planned, and then this rule does not
+    // run again.
     if (DriverContext.requestId().isEmpty()
         && !isRebuilding()
         && CallStack.isAddingQueryToCache()) {
@@ -103,8 +104,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
       // Find the stale entries again under the lock, because another statement may have just
       // replaced them.
       List<Entry> entries = outdated(plan, cache);
-      // Cache entries can depend on each other. So remove them all first, and add them back
-      // smallest plan first.
+      // One cache entry can read from another. So remove all stale entries first. Then add them
+      // back, smallest plan first, so that each entry is added after those that it reads.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
       entries.sort(
           Comparator.comparingInt(entry -> PlanRewrite.allNodes(entry.cached().plan()).size()));
@@ -146,8 +147,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns one fingerprint for each file source of the plan. Returns none if a source's folder is
-   * gone, because then only the cache still has the rows.
+   * Returns one fingerprint for each file source of the plan. Returns an empty list if a source's
+   * folder is gone. The cached rows are then the only copy, and must not be discarded.
    */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();

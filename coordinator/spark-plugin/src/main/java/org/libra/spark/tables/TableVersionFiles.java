@@ -15,13 +15,13 @@ import org.apache.hadoop.fs.Path;
 /**
  * Stores a table's version as empty marker files, which all Spark servers can see.
  *
- * <p>The markers are in {@code _libra/TABLE}, next to the table's folder, and their names form the
- * version. Each write replaces them. So one small listing tells a server whether its cached file
- * list is still valid.
+ * <p>The markers are in the folder {@code _libra/TABLE}, next to the table's folder. The version is
+ * the list of their names, and each write replaces them. So one small listing tells a server
+ * whether its cached file list is still valid.
  *
- * <p>Only {@link LockedCommand} creates the folder. A table without it has no version, and its file
- * list is not cached. Marker names start with {@code _}, so that Spark's globs ignore them; older
- * plug-ins omit that underscore.
+ * <p>Only {@link LockedCommand} creates the marker folder. A table without that folder has no
+ * version, and its file list is not cached. Marker names start with {@code _}, so that Spark's
+ * globs ignore them. Older plug-ins omit that underscore.
  */
 final class TableVersionFiles {
   private static final String ALL = "_libra";
@@ -48,8 +48,8 @@ final class TableVersionFiles {
   }
 
   /**
-   * Returns the version markers of each table that contains this folder. The folder may be a
-   * partition, so its parents are searched too.
+   * Returns the version markers of each table whose data includes this folder. The folder may be a
+   * partition, so each parent folder is tried as a table too.
    */
   static List<TableVersionFiles> around(Path folder, Configuration conf) throws IOException {
     List<TableVersionFiles> all = new ArrayList<>();
@@ -63,8 +63,8 @@ final class TableVersionFiles {
   }
 
   /**
-   * Returns the version of the table in this folder. Empty if it has none, or while files are being
-   * moved. Writes nothing.
+   * Returns the version of the table in this folder. The result is empty if the table has no
+   * version, or if a writer is moving its files right now. This method only reads.
    */
   static String version(Path table, Configuration conf) throws IOException {
     if (table.getParent() == null) {

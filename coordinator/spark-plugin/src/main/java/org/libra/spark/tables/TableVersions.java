@@ -35,9 +35,9 @@ public final class TableVersions {
   /**
    * A version of a table.
    *
-   * @param since when this server saw it for the first time, by {@link System#nanoTime}
-   * @param coversAllFiles false if the table has a partition outside of its folder. Writes there
-   *     change no version
+   * @param since the {@link System#nanoTime} at which this server first saw the version
+   * @param coversAllFiles false if a partition lies outside of the table's folder. A write to such
+   *     a partition does not change the version
    */
   record Version(String name, long since, boolean coversAllFiles) {
     /**
@@ -100,8 +100,8 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // The output folder of a streaming query needs no version, because the sink's metadata log
-    // lists its files.
+    // Return null for the output folder of a streaming query. It needs no version, because the
+    // sink's metadata log lists its files.
     return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1
         ? null
         : list.rootPaths().head();
@@ -146,21 +146,21 @@ public final class TableVersions {
     }
 
     void begin() throws IOException {
-      for (TableVersionFiles notes : notes()) {
+      for (TableVersionFiles notes : findVersionFiles()) {
         begun.add(notes.noteChange());
       }
     }
 
     /**
-     * Writes new versions and removes the "changing" markers, even after a failed write. An I/O
-     * error is only logged, because the rows may already be committed; the leftover marker then
-     * prevents caching.
+     * Gives the tables new versions and removes their "changing" markers, even after a failed
+     * write. An I/O error is only logged, because the rows may already be committed. That is safe:
+     * while a marker remains, readers do not cache the table's file list.
      */
     void end() {
       try {
-        // Look up the version folders again: a table may have got its first version during the
-        // write.
-        for (TableVersionFiles notes : notes()) {
+        // Search for the version files again instead of reusing those that begin() found. A table
+        // may have got its first version during the write.
+        for (TableVersionFiles notes : findVersionFiles()) {
           notes.newVersion();
         }
         for (Path note : begun) {
@@ -171,7 +171,7 @@ public final class TableVersions {
       }
     }
 
-    private List<TableVersionFiles> notes() throws IOException {
+    private List<TableVersionFiles> findVersionFiles() throws IOException {
       List<TableVersionFiles> all = new ArrayList<>();
       for (Path folder : folders) {
         all.addAll(TableVersionFiles.around(folder, conf));

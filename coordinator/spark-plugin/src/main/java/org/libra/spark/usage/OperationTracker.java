@@ -52,14 +52,14 @@ public final class OperationTracker extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * The rights that users have lacked since the last {@link #takeMissingRights}. They are kept
-   * apart from the operations, because a short operation can end between two polls.
+   * The rights that users have lacked since the last {@link #takeMissingRights}. They have their
+   * own map, so that Libra gets them even for an operation that ends between two polls.
    */
   private static final Map<RequiredRight, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
 
   /**
-   * The ends of a linked list of all operations, ordered by their last change. Libra polls often,
-   * and the list finds the few changed operations quickly.
+   * The first and last node of a linked list of all operations, sorted by the time of their last
+   * change. With this list, a poll finds the changed operations without scanning all of them.
    */
   private static Operation oldest;
 
@@ -169,8 +169,8 @@ public final class OperationTracker extends SparkListener {
       return;
     }
     grantable.forEach(need -> MISSING.put(need, true));
-    // Report the missing rights under a random id if the request has no operation id, as with an
-    // AnalyzePlan request.
+    // Some requests, such as AnalyzePlan, have no operation id. Report their missing rights under a
+    // random id.
     String operation =
         DriverContext.operationId().isEmpty()
             ? UUID.randomUUID().toString()
@@ -207,8 +207,8 @@ public final class OperationTracker extends SparkListener {
    */
   static synchronized OperationsReport reportChangesSince(long since, Map<String, Integer> tasks) {
     tasks.keySet().forEach(id -> change(id, it -> {}));
-    // Report all operations if the cursor is ahead of this server's counter, because another server
-    // process must have issued that cursor.
+    // A cursor above this server's counter must come from another server process. In that case,
+    // report all operations.
     long first = since > changes ? 0 : since;
     List<Operation> changed = new ArrayList<>();
     for (Operation operation = newest;
@@ -222,8 +222,8 @@ public final class OperationTracker extends SparkListener {
       int before = operation.runningTasks;
       operations.put(operation.id, operation.report(tasks.getOrDefault(operation.id, 0)));
       if (before > 0 || operation.runningTasks > 0 || operation.wait != null) {
-        // The usage of a running operation grows even without events. Mark it as changed, so that
-        // the next report includes it too.
+        // A running operation uses more core time even if Spark sends no event. So mark the
+        // operation as changed, and the next report includes it too.
         operation.becomeNewest();
       }
     }
@@ -269,10 +269,10 @@ public final class OperationTracker extends SparkListener {
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
     private LockWaitScope wait;
 
-    /** The value of the server's counter of changes when this operation last changed. */
+    /** The sequence number of this operation's latest change. */
     private long change;
 
-    /** The {@link System#nanoTime} of that change. */
+    /** The {@link System#nanoTime} of this operation's latest change. */
     private long changedAt;
 
     /** The operation's neighbours in the linked list of all operations. */
@@ -301,8 +301,8 @@ public final class OperationTracker extends SparkListener {
     }
 
     /**
-     * Removes the operation from the linked list, if it is in there. Never call this for the newest
-     * operation.
+     * Removes this operation from the linked list of all operations. Never call this for the newest
+     * operation, because it does not update {@code newest}.
      */
     void unlink() {
       if (oldest == this) {
@@ -341,8 +341,8 @@ public final class OperationTracker extends SparkListener {
     OperationsReport.Operation report(int tasks) {
       runningTasks = tasks;
       if (tasks == 0) {
-        // No task of the operation is running. Clear the list of running tasks, because Spark may
-        // have dropped their end events.
+        // Spark's scheduler runs no task of this operation. Forget the tasks that are still listed
+        // as running, because Spark may have dropped their end events.
         running.clear();
       }
       TaskUsage usage = new TaskUsage();

@@ -97,7 +97,7 @@ public final class ProfileCollector extends SparkListener {
 
   @Override
   public void onStageCompleted(SparkListenerStageCompleted event) {
-    // Keep only the ids, because the whole stage takes a lot of memory.
+    // Keep only the ids of the stage's metrics, because the whole StageInfo takes a lot of memory.
     Set<Long> changed = changedMetrics(event.stageInfo());
     METRICS.put(event.stageInfo().stageId(), () -> changed);
   }
@@ -148,7 +148,8 @@ public final class ProfileCollector extends SparkListener {
     }
     List<Operator> operators = new ArrayList<>();
     for (SparkPlanGraphNode node : CollectionConverters.asJava(plan.nodes())) {
-      // A cluster is a whole-stage codegen block. Its operators all run in the same stages.
+      // A SparkPlanGraphCluster is a whole-stage codegen block. All operators in it run in the same
+      // stages.
       List<SparkPlanGraphNode> members =
           node instanceof SparkPlanGraphCluster cluster
               ? CollectionConverters.asJava(cluster.nodes())
