@@ -77,7 +77,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
   }
 
   private static boolean wouldGainRights() {
-    return Grants.current().isCheckedFor(Caller.current()) && !Caller.current().isAdmin();
+    return Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
   }
 
   /** Returns the stored view whose meaning an ALTER VIEW changes; null if there is none. */
