@@ -78,6 +78,7 @@ def main():
             if options.first_difference:
                 break
         number += 1
+        print(f"{counts[check.COUNTED]} {check.COUNTED}", flush=True)
     print(json.dumps({"counts": counts, "differences": differences}))
 
 

@@ -45,6 +45,9 @@ class Reads:
         step = statements.write()
         if statements.user != "program" or not self.setup.all_writers_use_plugin:
             return step
+        if re.search("DROP TABLE|RENAME TO", step.code):
+            # Nobody can refresh a table that is gone.
+            return Step(step.code.replace("program.", "alice."), step.kind)
         # The documents ask for this after a write of another program.
         return Step(f"{step.code}  # then REFRESH TABLE of each table", "write of a program")
 
@@ -124,6 +127,7 @@ def is_defined(code, names):
 
 
 def layout(schema, names):
-    """The columns, formats and folders of all tables."""
+    """The columns, formats and folders of all tables, and the partition columns of all folders."""
     tables = schema.run("""program.sql("SHOW TABLE EXTENDED LIKE '*'").filter("NOT isTemporary").collect()""", names)
-    return [re.sub(r"(Statistics|Table Properties): .*?\\n", "", it) for it in tables if "Type: VIEW" not in it]
+    tables = [re.sub(r"(Statistics|Table Properties): .*?\\n", "", it) for it in tables if "Type: VIEW" not in it]
+    return tables, {re.sub("=[^/]*", "", name) for name in schema.files() if name.endswith("/") and "/_libra/" not in name}

@@ -9,7 +9,7 @@ import dataclasses
 from steps import Step, literal
 
 TABLE_NAMES = ["t", "t", "u", "u", "Mixed", "_t", "`1`", "`select`"]
-FOLDER_NAMES = ["a", "a", "b", "a/below", "day=1", "a b", "_hidden", "50%", "x,y#z"]
+FOLDER_NAMES = ["a", "a", "b", "a/below", "day=1", "a b", "_hidden", "50%", "x,y#z", "10:00"]
 PARTITION_VALUES = ["'A'", "NULL", "''", "'x/y'", "'a b'", "'a=b'", "'50%'", "'_temporary'", "'.'", "'x:y'"]
 PARTITION_COLUMNS = [[], [], [], ["p"], ["p"], ["p"], ["p", "q"], ["_p"]]
 FORMATS = ["parquet", "parquet", "parquet", "orc", "json", "csv"]

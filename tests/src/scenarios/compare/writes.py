@@ -55,7 +55,7 @@ def draw_writes(dice, settings, statements, length, between=lambda: []):
 
 def user_files(schema):
     """The files, without those that are known to differ."""
-    return [name for name in schema.files() if "/_libra/" not in name]
+    return [name for name in schema.files() if not re.search("/(_libra|_temporary)/", name)]
 
 
 def play(schema, steps, names):
@@ -169,4 +169,6 @@ class Pairs(Writes):
             result = [f"{step.code}: success" for step, it in zip(order, outcomes) if not isinstance(it, Failure)]
             for seen in play(schema, [Step(code, "read") for code in steps[-1].code.split(" + ")], names):
                 result += [describe(seen.outcome)] if isinstance(seen.outcome, Failure) else seen.outcome
+            # ANALYZE TABLE takes no lock, so its statistics can miss the other write.
+            result = [re.sub(r"Statistics: .*?\\n", "", row) for row in result]
             return sorted(result + data_files(user_files(schema)))

@@ -4,9 +4,8 @@ import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
-import java.util.ArrayList;
 import java.util.HashSet;
-import java.util.List;
+import java.util.LinkedHashSet;
 import java.util.Set;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
@@ -69,7 +68,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private final boolean replacesPartitions;
 
   /** The folders whose old files an OVERWRITE deletes at commit time. */
-  private final transient List<Path> replaced = new ArrayList<>();
+  private final transient Set<Path> replaced = new LinkedHashSet<>();
 
   /**
    * Hadoop's committer for this job. It is null if the job uses another kind of committer, such as
@@ -109,7 +108,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     if (isLink || !orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
       return super.deleteWithJob(fs, path, recursive);
     }
-    return replaced.add(path);
+    replaced.add(path);
+    return true;
   }
 
   @Override
@@ -196,6 +196,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     JobFolder folder = folder(job);
     folder.checkNotDeleted();
     checkLocks("nothing was written: ");
+    checkTable();
     Path root = new Path(table);
     boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
     if (needsNewFolder && JobFolder.hasCommittedFiles(files(job), root)) {
@@ -205,8 +206,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       throw Errors.throwUnchecked(
           (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
     }
-    if (mode == SaveMode.Overwrite && replaced.isEmpty()) {
-      replaced.add(root);
+    if (mode == SaveMode.Overwrite) {
+      // Spark has named this folder only if it existed when the job began.
+      replaced.add(PassSaveModeToCommit.replacedFolder(root, job.getConfiguration()));
     }
     TableVersions.runAndBumpVersions(
         changedFolders(tasks),
@@ -263,6 +265,18 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
     } catch (IOException error) {
       throw new UncheckedIOException(consequence + error.getMessage(), error);
+    }
+  }
+
+  /** Throws if another statement has dropped or replaced the table before this job began. */
+  private static void checkTable() {
+    try {
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.checkTablesAreUnchanged();
+      }
+    } catch (IOException error) {
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     }
   }
 

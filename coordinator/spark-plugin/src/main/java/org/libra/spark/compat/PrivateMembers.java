@@ -7,11 +7,14 @@ import java.util.Map;
 import java.util.TreeMap;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
+import org.apache.spark.sql.catalyst.QualifiedTableName;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.sparkproject.guava.cache.Cache;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -32,6 +35,24 @@ public final class PrivateMembers {
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Spark has another CacheManager", error);
     }
+  }
+
+  /** Returns the names of the tables whose columns and files a session remembers. */
+  @SuppressWarnings("unchecked")
+  public static List<QualifiedTableName> cachedTableNames(SessionCatalog catalog) {
+    try {
+      Cache<QualifiedTableName, ?> tables =
+          (Cache<QualifiedTableName, ?>) relationCache().get(catalog);
+      return List.copyOf(tables.asMap().keySet());
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark has another SessionCatalog", error);
+    }
+  }
+
+  static Field relationCache() throws NoSuchFieldException {
+    Field tables = SessionCatalog.class.getDeclaredField("tableRelationCache");
+    tables.setAccessible(true);
+    return tables;
   }
 
   /** Returns a copy of the variables in a session's {@code TempVariableManager}, sorted by name. */

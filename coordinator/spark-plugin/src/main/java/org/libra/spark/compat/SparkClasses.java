@@ -20,28 +20,28 @@ public final class SparkClasses {
           "CreateTableCommand",
           "SaveAsV1TableCommand");
 
-  /** Commands that rename, drop or truncate a table. They need an exclusive lock on it. */
-  public static final Set<String> EXCLUSIVE_LOCK_COMMANDS =
-      Set.of("AlterTableRenameCommand", "DropTable", "DropTableCommand", "TruncateTableCommand");
-
   /**
-   * Commands that change a table under a shared lock, so they can run concurrently with INSERTs and
-   * with each other.
+   * Other commands that change a table. They need an exclusive lock on it, because an INSERT relies
+   * on the partitions that it has seen at its start.
    */
-  public static final Set<String> SHARED_LOCK_COMMANDS =
+  public static final Set<String> CHANGE_TABLE_COMMANDS =
       Set.of(
           "AlterTableAddColumnsCommand",
           "AlterTableAddPartitionCommand",
           "AlterTableChangeColumnCommand",
           "AlterTableChangeColumnCommentsCommand",
           "AlterTableDropPartitionCommand",
+          "AlterTableRenameCommand",
           "AlterTableRenamePartitionCommand",
           "AlterTableSerDePropertiesCommand",
           "AlterTableSetLocationCommand",
           "AlterTableSetPropertiesCommand",
           "AlterTableUnsetPropertiesCommand",
+          "DropTable",
+          "DropTableCommand",
           "LoadDataCommand",
-          "RepairTableCommand");
+          "RepairTableCommand",
+          "TruncateTableCommand");
 
   /**
    * The class name of Spark's command for INSERT into a Hive table. This command commits into a

@@ -14,7 +14,8 @@ import org.apache.spark.sql.catalyst.CurrentUserContext;
  * A Java agent that prepares the main thread of a batch's program. It runs before {@code
  * spark-submit}, so it also works for programs without a SparkContext.
  *
- * <p>The JVM gets only this one class, so it must not use other classes of the plug-in.
+ * <p>The agent's jar contains only this class, so this class must not use other classes of the
+ * plug-in.
  */
 public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   /** The environment variable with the name of the batch's user. */

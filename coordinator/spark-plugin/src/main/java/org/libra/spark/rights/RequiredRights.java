@@ -134,9 +134,7 @@ public final class RequiredRights {
     return names(reads);
   }
 
-  /**
-   * Returns the names of the tables and views whose rows, columns or existence the plan changes.
-   */
+  /** Returns the names of the tables and views that the plan writes, alters, creates or drops. */
   public Set<String> tablesWritten() {
     return names(writes);
   }

@@ -253,8 +253,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether Spark is analyzing the query inside a view. That query must be checked against
-   * the view's owner, not the caller. So the check waits until the whole plan is analyzed.
+   * Returns whether Spark is analyzing the query inside a view. Checking it now would use the
+   * caller's rights instead of the owner's, so it is checked later, as part of the whole plan.
    */
   private static boolean isInsideView() {
     return CallStack.isInViewResolution();

@@ -221,6 +221,9 @@ final class SessionCalls {
       } else if (plan instanceof CreateViewCommand view
           && view.viewType() == GlobalTempView$.MODULE$) {
         globalViews.add(view.name().table());
+      } else if (plan instanceof CreateViewCommand view) {
+        // With spark.sql.legacy.storeAnalyzedPlanForView, Spark does not keep the view's text.
+        note("view", view.name().table(), of(sql));
       } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
         note("function", function.identifier().funcName(), of(sql));
       } else if (plan instanceof AddJarsCommand

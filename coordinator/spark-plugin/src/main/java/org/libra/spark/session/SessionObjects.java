@@ -60,8 +60,8 @@ final class SessionObjects {
   /**
    * A snapshot of one session object.
    *
-   * @param identity a value that changes when the object changes; snapshots compare it by
-   *     {@code equals}
+   * @param identity a value that changes when the object changes; snapshots compare it by {@code
+   *     equals}
    * @param definition returns the JSON from which the object can be recreated. It returns null if
    *     Spark has not kept the definition
    */
@@ -156,7 +156,10 @@ final class SessionObjects {
       if (name.database().isEmpty() || name.unquotedString().startsWith("system.session.")) {
         Option<ExpressionInfo> function = all.lookupFunction(name);
         if (function.isDefined() && !function.equals(builtIn.lookupFunction(name))) {
-          found.put(name.funcName(), function.get());
+          // The registry's key is in lower case. But the names of columns show a SQL function as
+          // its user has spelled it.
+          boolean isSql = describe(function.get()) != null;
+          found.put(isSql ? function.get().getName() : name.funcName(), function.get());
         }
       }
     }

@@ -172,7 +172,7 @@ final class SessionState {
     RecordedCall call = Json.read(entry.value(), RecordedCall.class);
     // The replay may already have restored an older object of this name. Drop the older object
     // first, unless the new definition may read from it.
-    if (call.sql() != null || (call.fingerprint() != null && !entry.call().readsPredecessor())) {
+    if (call.fingerprint() == null ? call.sql() != null : !entry.call().readsPredecessor()) {
       objects.drop(entry.kind(), entry.name());
     }
     calls.repeat(call);

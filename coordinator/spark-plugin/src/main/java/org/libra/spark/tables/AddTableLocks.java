@@ -20,6 +20,7 @@ import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
+import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
@@ -39,8 +40,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * Statements that replace, create or drop the same table then run one after the other.
  *
  * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol}
- * isolates it. An INSERT into a partitioned table takes a shared lock, because a concurrent
- * overwrite drops partitions from the catalog.
+ * isolates it, and checks at the commit that the table is still the same. An INSERT into a
+ * partitioned table takes a shared lock, because other statements drop partitions from the catalog.
  */
 public final class AddTableLocks extends Rule<LogicalPlan> {
 
@@ -95,7 +96,8 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     } else if (name.equals(SparkClasses.HIVE_INSERT_COMMAND)) {
       CatalogTable table = fields(command, CatalogTable.class).get(0);
       addInsert((V1WriteCommand) command, table, isSet(command, "overwrite"), locked);
-      locked.changes(table.identifier());
+      // Hive's writer moves its files without a commit lock.
+      addTable(table.identifier(), false, locked);
     } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY_COMMAND)) {
       Path folder =
           new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
@@ -105,32 +107,34 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       locked.changes(new Path(refresh.path()));
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)) {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
-    } else if (SparkClasses.EXCLUSIVE_LOCK_COMMANDS.contains(name)
-        || SparkClasses.SHARED_LOCK_COMMANDS.contains(name)) {
-      addTables(command, SparkClasses.EXCLUSIVE_LOCK_COMMANDS.contains(name), locked);
+    } else if (command instanceof CreateTableLikeCommand like) {
+      addTable(like.targetTable(), true, locked);
+    } else if (SparkClasses.CHANGE_TABLE_COMMANDS.contains(name)) {
+      addTables(command, locked);
     }
   }
 
   /**
-   * Adds the locks that an INSERT needs. An overwrite of a static partition locks only that
+   * Adds the locks that an INSERT needs. An overwrite of a single partition locks only that
    * partition exclusively, so that other partitions can be overwritten concurrently.
    */
   private void addInsert(
       V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
-    if (!replaces && table.partitionColumnNames().isEmpty()) {
+    locked.reliesOn(table);
+    List<String> columns = CollectionConverters.asJava(table.partitionColumnNames());
+    if (!replaces && columns.isEmpty()) {
       return;
     }
     String name = name(table.identifier());
-    for (String column : CollectionConverters.asJava(table.partitionColumnNames())) {
-      Option<String> value = insert.staticPartitions().get(column);
-      if (!replaces || value.isEmpty()) {
-        break;
+    // With IF NOT EXISTS, nobody else may create the partition meanwhile.
+    boolean mayBeSkipped = isSet((LogicalPlan) insert, "ifPartitionNotExists");
+    if (replaces && !mayBeSkipped && insert.staticPartitions().size() == columns.size()) {
+      for (String column : columns) {
+        locked.needs(name, false);
+        name += "/" + column + "=" + insert.staticPartitions().apply(column);
       }
-      locked.needs(name, false);
-      name += "/" + column + "=" + value.get();
     }
-    locked.needs(name, replaces);
-    locked.reliesOn(table.identifier());
+    locked.needs(name, replaces || mayBeSkipped);
   }
 
   private void addCreation(LogicalPlan command, CatalogTable table, LockedCommand locked) {
@@ -171,15 +175,20 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     }
   }
 
-  private void addTables(LogicalPlan command, boolean isExclusive, LockedCommand locked) {
+  private void addTables(LogicalPlan command, LockedCommand locked) {
     fields(command, CatalogTable.class)
-        .forEach(table -> addTable(table.identifier(), isExclusive, locked));
-    fields(command, TableIdentifier.class).forEach(table -> addTable(table, isExclusive, locked));
+        .forEach(table -> addTable(table.identifier(), true, locked));
+    List<TableIdentifier> tables = fields(command, TableIdentifier.class);
+    for (TableIdentifier table : tables) {
+      // The new name of a RENAME is in the schema of the old one.
+      Option<String> schema = table.database().orElse(() -> tables.get(0).database());
+      addTable(new TableIdentifier(table.table(), schema), true, locked);
+    }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
       List<String> parts = new ArrayList<>(List.of(resolved.catalog().name()));
       parts.addAll(Arrays.asList(resolved.identifier().namespace()));
       parts.add(resolved.identifier().name());
-      locked.needs(name(parts), isExclusive);
+      locked.needs(name(parts), true);
       if (parts.size() == 3 && parts.get(0).equals("spark_catalog")) {
         locked.changes(new TableIdentifier(parts.get(2), Option.apply(parts.get(1))));
       }

@@ -16,6 +16,13 @@ public final class Folders {
 
   private Folders() {}
 
+  /**
+   * Returns the path of an entry. Hadoop's constructor would take a name with a colon for a URL.
+   */
+  static Path child(Path folder, String name) {
+    return new Path(folder, new Path(null, null, name));
+  }
+
   /** Returns the entries of a folder. A folder that does not exist has none. */
   static FileStatus[] list(FileSystem fs, Path folder) throws IOException {
     try {

@@ -1,8 +1,6 @@
 package org.libra.spark.tables;
 
-import java.util.List;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
-import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
@@ -12,8 +10,7 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.PlanRewrite;
-import scala.Option;
-import scala.jdk.javaapi.CollectionConverters;
+import org.libra.spark.compat.PrivateMembers;
 
 /**
  * Invalidates stale entries in the session's table relation cache.
@@ -46,22 +43,16 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
     return node;
   }
 
+  /** Looks in all schemas, because a view or {@code SET PATH} can give a name another one. */
   private void forgetIfOld(UnresolvedRelation relation) {
     SessionCatalog catalog = session.sessionState().catalog();
-    List<String> name = CollectionConverters.asJava(relation.multipartIdentifier());
-    int parts = name.size();
-    if (parts > 3 || (parts == 3 && !name.get(0).equalsIgnoreCase("spark_catalog"))) {
-      return;
-    }
-    Option<String> schema = parts == 1 ? Option.empty() : Option.apply(name.get(parts - 2));
-    TableIdentifier table =
-        catalog.qualifyIdentifier(new TableIdentifier(name.get(parts - 1), schema));
-    QualifiedTableName key =
-        new QualifiedTableName(table.catalog().get(), table.database().get(), table.table());
-    LogicalPlan known = catalog.getCachedTable(key);
-    if (known instanceof LogicalRelation
-        && !RefreshFileLists.isCurrent((LogicalRelation) known, session)) {
-      catalog.invalidateCachedTable(key);
+    String name = relation.multipartIdentifier().last();
+    for (QualifiedTableName key : PrivateMembers.cachedTableNames(catalog)) {
+      if (key.name().equalsIgnoreCase(name)
+          && catalog.getCachedTable(key) instanceof LogicalRelation known
+          && !RefreshFileLists.isCurrent(known, session)) {
+        catalog.invalidateCachedTable(key);
+      }
     }
   }
 }

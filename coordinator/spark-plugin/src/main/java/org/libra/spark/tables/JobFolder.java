@@ -108,7 +108,7 @@ public final class JobFolder {
       if (!entry.isDirectory()) {
         return false;
       }
-      Path folder = new Path(to, entry.getPath().getName());
+      Path folder = Folders.child(to, entry.getPath().getName());
       fs.mkdirs(folder);
       copyFolders(entry.getPath(), folder);
     }
@@ -152,7 +152,8 @@ public final class JobFolder {
   public static boolean hasCommittedFiles(FileSystem fs, Path folder) throws IOException {
     for (FileStatus entry : Folders.list(fs, folder)) {
       String name = entry.getPath().getName();
-      if (!Folders.isHidden(name) && (entry.isFile() || name.contains("="))) {
+      boolean isData = !Folders.isHidden(name) && (entry.isFile() || name.contains("="));
+      if (isData || name.equals(SUCCESS)) {
         return true;
       }
     }

@@ -6,11 +6,13 @@ import java.net.URI;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.SortedMap;
@@ -32,6 +34,8 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
@@ -85,8 +89,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** The folders of the tables that the statement creates and that do not exist yet. */
   private final Set<Path> newFolders = new HashSet<>();
 
-  /** The folder, format and columns that the plan expects for each table that it writes. */
-  private final Map<TableIdentifier, List<Object>> assumed = new HashMap<>();
+  /** The tables that the statement writes, as its plan knows them. */
+  private final List<CatalogTable> assumed = new ArrayList<>();
 
   private final List<FileSystemLock> held = new ArrayList<>();
 
@@ -118,24 +122,35 @@ public final class LockedCommand implements ExternalCommandRunner {
     created.put(table, location);
   }
 
-  /**
-   * Records the table's location, format and columns. The statement fails if they have changed by
-   * the time it has its locks.
-   */
-  void reliesOn(TableIdentifier table) {
-    assumed.put(table, layout(table));
+  /** Records a table that the statement writes, for {@link #checkTablesAreUnchanged}. */
+  void reliesOn(CatalogTable table) {
+    assumed.add(table);
   }
 
-  private List<Object> layout(TableIdentifier name) {
-    CatalogTable table = table(name, session);
-    return table == null
-        ? List.of()
-        : List.of(
-            table.storage().locationUri(),
-            table.provider(),
-            table.schema(),
-            table.partitionColumnNames(),
-            table.bucketSpec());
+  /** Throws if the plan's files would no longer fit their table. New columns do no harm. */
+  public void checkTablesAreUnchanged() throws IOException {
+    for (CatalogTable planned : assumed) {
+      CatalogTable present = table(planned.identifier(), session);
+      int columns = planned.dataSchema().size();
+      if (present == null || !layout(present, columns).equals(layout(planned, columns))) {
+        throw new IOException(
+            "another statement has dropped, renamed or changed "
+                + planned.identifier().unquotedString()
+                + " meanwhile");
+      }
+    }
+  }
+
+  /** Returns the folder and format of a table, and the first of its columns. */
+  private static List<Object> layout(CatalogTable table, int columns) {
+    StructField[] first =
+        Arrays.stream(table.dataSchema().fields()).limit(columns).toArray(StructField[]::new);
+    return List.of(
+        table.storage().locationUri(),
+        table.provider(),
+        new StructType(first).catalogString().toLowerCase(Locale.ROOT),
+        table.partitionColumnNames(),
+        table.bucketSpec());
   }
 
   /**
@@ -147,7 +162,10 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   boolean changesNothing() {
-    return needed.isEmpty() && changedTables.isEmpty() && changedFolders.isEmpty();
+    return needed.isEmpty()
+        && assumed.isEmpty()
+        && changedTables.isEmpty()
+        && changedFolders.isEmpty();
   }
 
   /**
@@ -218,13 +236,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   private void run() throws IOException {
-    for (Map.Entry<TableIdentifier, List<Object>> table : assumed.entrySet()) {
-      if (!table.getValue().equals(layout(table.getKey()))) {
-        throw new IOException(
-            "another statement has dropped, renamed or changed "
-                + table.getKey().unquotedString()
-                + " meanwhile");
-      }
+    if (!needed.isEmpty()) {
+      checkTablesAreUnchanged();
     }
     Configuration conf = session.sessionState().newHadoopConf();
     Map<TableIdentifier, Path> folders = TableSettings.keepsFileLists() ? folders() : Map.of();

@@ -1,16 +1,21 @@
 package org.libra.spark.tables;
 
 import java.io.IOException;
+import java.util.Objects;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.libra.spark.common.PlanRewrite;
+import scala.Option;
 import scala.collection.immutable.Map;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Tells {@code JobFolderCommitProtocol} the save mode of each write.
@@ -26,6 +31,9 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
    */
   private static final String OPTION = "libra.save-mode";
 
+  /** The write option that carries the folder of the static partitions, relative to the table. */
+  private static final String PARTITION_OPTION = "libra.static-partitions";
+
   private final SparkSession session;
 
   public PassSaveModeToCommit(SparkSession session) {
@@ -33,11 +41,16 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the save mode that the commit applies if the output folder already has files. For a
-   * partition overwrite this is {@code Append}, so that the other partitions are kept.
+   * Returns the save mode to apply at commit if the folder has files. Dynamic partition overwrites
+   * get {@code Append}, so that other partitions survive.
    */
   public static SaveMode saveModeOf(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
+  }
+
+  /** Returns the folder that an overwrite replaces: that of its static partitions, or the table. */
+  public static Path replacedFolder(Path table, Configuration job) {
+    return table.suffix(Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), ""));
   }
 
   @Override
@@ -56,9 +69,17 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
     if (!TableSettings.commitsWrites() || AddTableLocks.isExplained()) {
       return write;
     }
-    boolean isForPartitions =
-        write.dynamicPartitionOverwrite() || write.staticPartitions().nonEmpty();
-    SaveMode atCommit = isForPartitions ? SaveMode.Append : write.mode();
+    StringBuilder partitions = new StringBuilder();
+    for (Attribute column : CollectionConverters.asJava(write.partitionColumns())) {
+      Option<String> value = write.staticPartitions().get(column.name());
+      if (value.isDefined()) {
+        partitions
+            .append('/')
+            .append(ExternalCatalogUtils.getPartitionPathString(column.name(), value.get()));
+      }
+    }
+    Map<String, String> options =
+        (Map<String, String>) write.options().updated(OPTION, modeAtCommit(write).name());
     return write.copy(
         write.outputPath(),
         write.staticPartitions(),
@@ -66,12 +87,26 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
         write.partitionColumns(),
         write.bucketSpec(),
         write.fileFormat(),
-        (Map<String, String>) write.options().updated(OPTION, atCommit.name()),
+        (Map<String, String>) options.updated(PARTITION_OPTION, partitions.toString()),
         write.query(),
         isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
         write.catalogTable(),
         write.fileIndex(),
         write.outputColumnNames());
+  }
+
+  private SaveMode modeAtCommit(InsertIntoHadoopFsRelationCommand write) {
+    if (write.dynamicPartitionOverwrite() || write.ifPartitionNotExists()) {
+      return SaveMode.Append;
+    }
+    // CREATE TABLE AS checks once that its folder is empty, and then overwrites it. That would
+    // delete what others have written there since.
+    LockedCommand command = LockedCommand.current();
+    boolean needsEmptyFolder =
+        command != null
+            && command.createsTableIn(write.outputPath())
+            && !session.sessionState().conf().allowNonEmptyLocationInCTAS();
+    return needsEmptyFolder ? SaveMode.ErrorIfExists : write.mode();
   }
 
   /**

@@ -2,12 +2,19 @@ package org.libra.spark.tables;
 
 import com.google.common.collect.MapMaker;
 import java.io.IOException;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.DDLUtils;
+import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
@@ -20,6 +27,7 @@ import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
@@ -43,6 +51,10 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
    * version, a plan that uses the FileIndex has the table's current columns.
    */
   private static final Map<FileIndex, String> FIRST_VERSION = new MapMaker().weakKeys().makeMap();
+
+  /** The file lists that have been refreshed since their plan was made. */
+  private static final Set<FileIndex> REFRESHED =
+      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
 
   private final SparkSession session;
   private final boolean afterAnalysis;
@@ -111,17 +123,11 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   private LogicalPlan refreshIfOld(LogicalPlan node) {
+    bumpVersionOnRefreshTable(node);
     FileIndex list = listOf(node);
     // A micro-batch of a stream reads exactly the files that its source has chosen.
     if (list == null || node.isStreaming()) {
       return node;
-    }
-    Path folder = TableVersions.folder(node);
-    if (folder != null && isRefreshTable()) {
-      // Spark's REFRESH TABLE affects only this session. Give the table a new version, so that all
-      // sessions on all servers list its files again.
-      TableVersions.runAndBumpVersions(
-          Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
     }
     Version version = TableVersions.of(node, session);
     String wanted = version == null ? request() : version.name();
@@ -129,16 +135,61 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     synchronized (list) {
       // Skip the refresh if the files were already listed for this table version or this request.
       // `wanted` is empty if neither is known, and then the list is always refreshed.
-      if (wanted.equals(LISTED_FOR.get(list)) && !wanted.isEmpty()) {
-        return node;
+      if (!wanted.equals(LISTED_FOR.get(list)) || wanted.isEmpty()) {
+        FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
+        if (replacement != null) {
+          LISTED_FOR.put(replacement, wanted);
+          return withList((LogicalRelation) node, replacement);
+        }
+        if (refresh(node, session)) {
+          LISTED_FOR.put(list, wanted);
+        }
       }
-      if (list instanceof MetadataLogFileIndex && node instanceof LogicalRelation table) {
-        return withNewLog(table, (HadoopFsRelation) table.relation(), wanted);
-      }
-      if (refresh(list, session)) {
-        LISTED_FOR.put(list, wanted);
+      if (REFRESHED.contains(list) && node instanceof LogicalRelation table) {
+        checkPartitionColumns(table);
       }
       return node;
+    }
+  }
+
+  /**
+   * Spark's REFRESH TABLE affects only this session. A new version makes all sessions on all
+   * servers read the table again.
+   */
+  private void bumpVersionOnRefreshTable(LogicalPlan node) {
+    CatalogTable table = tableOf(node);
+    // The stack is inspected, because catalog.refreshTable has no node in the plan.
+    if (table != null && TableSettings.keepsFileLists() && CallStack.isInRefreshTable()) {
+      // Versions are always at the default location. Others may still know the table there, also
+      // if it has moved.
+      Path folder = new Path(session.sessionState().catalog().defaultTablePath(table.identifier()));
+      TableVersions.runAndBumpVersions(
+          Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
+    }
+  }
+
+  private static CatalogTable tableOf(LogicalPlan node) {
+    if (node instanceof LogicalRelation table && table.catalogTable().isDefined()) {
+      return table.catalogTable().get();
+    }
+    return node instanceof HiveTableRelation table ? table.tableMeta() : null;
+  }
+
+  /**
+   * Throws if a folder that is read by its path has other partition columns than the plan. Spark
+   * would return their values under the old names.
+   */
+  private static void checkPartitionColumns(LogicalRelation table) {
+    HadoopFsRelation files = (HadoopFsRelation) table.relation();
+    if (table.catalogTable().isDefined() || files.partitionSchema().isEmpty()) {
+      return;
+    }
+    String planned = files.partitionSchema().catalogString();
+    String present = files.location().partitionSchema().catalogString();
+    if (!planned.equalsIgnoreCase(present) && files.location().inputFiles().length > 0) {
+      throw new IllegalStateException(
+          "The partition columns of %s have changed from %s to %s. Create the DataFrame or view again."
+              .formatted(files.location().rootPaths().mkString(", "), planned, present));
     }
   }
 
@@ -153,19 +204,29 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refreshes a file list, and returns true. If the folder is gone, this keeps the old list and
-   * returns false. A read then fails as in plain Spark, instead of returning no rows.
+   * Refreshes the file list of a node, and returns true. If its folder or table is gone, this keeps
+   * the old list and returns false. A read then fails as in plain Spark, instead of returning no
+   * rows.
    */
-  static boolean refresh(FileIndex list, SparkSession session) {
+  static boolean refresh(LogicalPlan node, SparkSession session) {
+    FileIndex list = listOf(node);
     if (list instanceof InMemoryFileIndex
         && list.rootPaths().size() == 1
-        && isGone(list.rootPaths().head(), session)) {
+        && isGone(list.rootPaths().head(), session)
+        && !isStillInCatalog(tableOf(node), session)) {
       return false;
     }
     synchronized (list) {
       list.refresh();
+      REFRESHED.add(list);
     }
     return true;
+  }
+
+  /** A table whose folder is gone has no rows, as long as the catalog names that folder. */
+  private static boolean isStillInCatalog(CatalogTable table, SparkSession session) {
+    CatalogTable present = table == null ? null : LockedCommand.table(table.identifier(), session);
+    return present != null && present.storage().locationUri().equals(table.storage().locationUri());
   }
 
   private static boolean isGone(Path folder, SparkSession session) {
@@ -178,28 +239,29 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     }
   }
 
-  /**
-   * Returns whether REFRESH TABLE or {@code catalog.refreshTable} is processing this plan. It
-   * inspects the call stack, because {@code catalog.refreshTable} has no node in the plan.
-   */
-  private static boolean isRefreshTable() {
-    return CallStack.isInRefreshTable();
+  /** Returns a new file list for the kinds that {@code refresh} does not renew; otherwise null. */
+  private FileIndex newList(LogicalRelation table) {
+    HadoopFsRelation files = (HadoopFsRelation) table.relation();
+    // Spark reads the output of a streaming query with this class. It ignores refresh().
+    if (files.location() instanceof MetadataLogFileIndex old) {
+      return new MetadataLogFileIndex(
+          files.sparkSession(),
+          old.rootPaths().head(),
+          files.options(),
+          Option.apply(files.schema()));
+    }
+    // With manageFilesourcePartitions=false, the list of a Hive table has fixed partitions.
+    if (files.location() instanceof InMemoryFileIndex old
+        && files.partitionSchema().nonEmpty()
+        && table.catalogTable().exists(DDLUtils::isHiveTable)) {
+      return new CatalogFileIndex(session, table.catalogTable().get(), old.sizeInBytes())
+          .filterPartitions(CollectionConverters.asScala(List.<Expression>of()).toList());
+    }
+    return null;
   }
 
-  /**
-   * Returns a copy of the relation with a new MetadataLogFileIndex. Spark uses that class to read
-   * the output of a streaming query. It ignores {@code refresh}, so it must be replaced.
-   */
-  private static LogicalPlan withNewLog(
-      LogicalRelation table, HadoopFsRelation files, String operation) {
-    MetadataLogFileIndex old = (MetadataLogFileIndex) files.location();
-    FileIndex list =
-        new MetadataLogFileIndex(
-            files.sparkSession(),
-            old.rootPaths().head(),
-            files.options(),
-            Option.apply(files.schema()));
-    LISTED_FOR.put(list, operation);
+  private static LogicalPlan withList(LogicalRelation table, FileIndex list) {
+    HadoopFsRelation files = (HadoopFsRelation) table.relation();
     HadoopFsRelation relation =
         files.copy(
             list,

@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.IntStream;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
@@ -65,6 +66,9 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   /** The lock that a thread holds while it replaces cache entries. */
   private static final Object REBUILD = new Object();
 
+  /** The fingerprint of a source whose folder or table no longer exists. */
+  private static final String GONE = "gone";
+
   private final SparkSession session;
 
   public RefreshStaleCacheEntries(SparkSession session) {
@@ -75,6 +79,19 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   private record Entry(CachedData cached, List<String> sources) {
     CachedRDDBuilder rows() {
       return cached.cachedRepresentation().cacheBuilder();
+    }
+
+    /**
+     * A source that is gone does not count, because the cached rows are then the only copy.
+     *
+     * @param earlier the fingerprints from which the rows were computed; null if unknown
+     */
+    boolean hasChangedSince(List<String> earlier) {
+      if (earlier == null) {
+        return !sources.isEmpty() && !sources.contains(GONE);
+      }
+      return IntStream.range(0, sources.size())
+          .anyMatch(i -> !sources.get(i).equals(GONE) && !sources.get(i).equals(earlier.get(i)));
     }
   }
 
@@ -137,8 +154,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
         Entry entry = new Entry(cached, fingerprints(cached.plan()));
         COMPUTED_FROM.computeIfAbsent(
             entry.rows(), rows -> WHEN_CACHED.remove(cached.plan().canonicalized()));
-        if (!entry.sources().isEmpty()
-            && !entry.sources().equals(COMPUTED_FROM.get(entry.rows()))) {
+        if (entry.hasChangedSince(COMPUTED_FROM.get(entry.rows()))) {
           outdated.add(entry);
         }
       }
@@ -146,20 +162,19 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
     return outdated;
   }
 
-  /**
-   * Returns one fingerprint for each file source of the plan. Returns an empty list if a source's
-   * folder is gone. The cached rows are then the only copy, and must not be discarded.
-   */
+  /** Returns one fingerprint for each file source of the plan. */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();
     for (LogicalPlan node : PlanRewrite.allNodes(plan)) {
       FileIndex list = RefreshFileLists.listOf(node);
       if (list != null) {
         TableVersions.Version version = TableVersions.of(node, session);
-        if (version == null && !RefreshFileLists.refresh(list, session)) {
-          return List.of();
+        if (version != null) {
+          fingerprints.add(version.name());
+        } else {
+          boolean exists = RefreshFileLists.refresh(node, session);
+          fingerprints.add(exists ? String.valueOf(hash(list)) : GONE);
         }
-        fingerprints.add(version == null ? String.valueOf(hash(list)) : version.name());
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
       }

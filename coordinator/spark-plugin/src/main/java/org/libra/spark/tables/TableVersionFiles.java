@@ -44,7 +44,7 @@ final class TableVersionFiles {
 
   private TableVersionFiles(Path table, Configuration conf) throws IOException {
     fs = table.getFileSystem(conf);
-    folder = new Path(new Path(table.getParent(), ALL), table.getName());
+    folder = Folders.child(new Path(table.getParent(), ALL), table.getName());
   }
 
   /**

@@ -12,6 +12,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -112,10 +113,12 @@ public final class TableVersions {
     SessionCatalog catalog = session.sessionState().catalog();
     // Read the partitions from the catalog, because the table may have been replaced since the plan
     // was made.
-    return catalog.getTableMetadata(table).partitionColumnNames().isEmpty()
-        || catalog
-            .listPartitions(table, Option.empty())
-            .forall(partition -> Folders.contains(folder, new Path(partition.location())));
+    CatalogTable present = catalog.getTableMetadata(table);
+    return folder.equals(new Path(present.location()))
+        && (present.partitionColumnNames().isEmpty()
+            || catalog
+                .listPartitions(table, Option.empty())
+                .forall(partition -> Folders.contains(folder, new Path(partition.location()))));
   }
 
   /**

@@ -83,7 +83,9 @@ class NamesTest {
   }
 
   @Test
-  void sparkHasEachPrivateMember() throws NoSuchMethodException {
+  void sparkHasEachPrivateMember() throws ReflectiveOperationException {
+    assertEquals(
+        org.sparkproject.guava.cache.Cache.class, PrivateMembers.relationCache().getType());
     assertEquals(List.of(), PrivateMembers.cachedData(new CacheManager()));
     assertEquals(Map.of(), PrivateMembers.tempVariables(new TempVariableManager()));
     for (FunctionCase language : FunctionCase.values()) {

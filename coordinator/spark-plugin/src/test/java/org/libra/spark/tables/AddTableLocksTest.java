@@ -24,6 +24,8 @@ class AddTableLocksTest {
         "alice",
         "CREATE TABLE t (id INT) USING parquet",
         "CREATE TABLE u (id INT) USING parquet",
+        "CREATE SCHEMA other",
+        "CREATE TABLE other.o (id INT) USING parquet",
         "CREATE TABLE p (id INT, d INT, h INT) USING parquet PARTITIONED BY (d, h)",
         "CREATE TABLE dynamic (id INT, d INT) USING parquet OPTIONS (partitionOverwriteMode"
             + " 'dynamic') PARTITIONED BY (d)");
@@ -52,7 +54,8 @@ class AddTableLocksTest {
           INSERT INTO p VALUES (1, 2, 3)                         | shared p
           INSERT INTO p PARTITION (d = 1, h = 2) VALUES (1)      | shared p
           INSERT OVERWRITE p VALUES (1, 2, 3)                    | exclusive p
-          INSERT OVERWRITE p PARTITION (d = 1, h) VALUES (1, 2)  | shared p, exclusive p/d=1
+          INSERT OVERWRITE p PARTITION (d = 1, h) VALUES (1, 2)  | exclusive p
+          INSERT OVERWRITE p PARTITION (d = 1, h = 2) IF NOT EXISTS VALUES (1) | exclusive p
           INSERT OVERWRITE p PARTITION (d = 1, h = 2) VALUES (1) | shared p, shared p/d=1, exclusive p/d=1/h=2
           INSERT OVERWRITE dynamic VALUES (1, 2)                 | shared dynamic
           # Whole tables
@@ -61,19 +64,20 @@ class AddTableLocksTest {
           DROP TABLE t                                           | exclusive t
           TRUNCATE TABLE t                                       | exclusive t
           ALTER TABLE t RENAME TO n                              | exclusive n, exclusive t
-          # These run beside INSERTs, but not beside DROP TABLE.
-          ALTER TABLE t ADD COLUMN c INT                         | shared t
-          ALTER TABLE t ALTER COLUMN id COMMENT 'a'              | shared t
-          ALTER TABLE t SET TBLPROPERTIES ('a' = 'b')            | shared t
-          ALTER TABLE t UNSET TBLPROPERTIES IF EXISTS ('a')      | shared t
-          ALTER TABLE t SET LOCATION '/elsewhere'                | shared t
-          ALTER TABLE p ADD PARTITION (d = 1, h = 2)             | shared p
-          ALTER TABLE p DROP PARTITION (d = 1, h = 2)            | shared p
-          MSCK REPAIR TABLE p                                    | shared p
+          ALTER TABLE other.o RENAME TO n                        | exclusive spark_catalog.other.n, exclusive spark_catalog.other.o
+          CREATE TABLE n LIKE t                                  | exclusive n
+          ALTER TABLE t ADD COLUMN c INT                         | exclusive t
+          ALTER TABLE t ALTER COLUMN id COMMENT 'a'              | exclusive t
+          ALTER TABLE t SET TBLPROPERTIES ('a' = 'b')            | exclusive t
+          ALTER TABLE t UNSET TBLPROPERTIES IF EXISTS ('a')      | exclusive t
+          ALTER TABLE t SET LOCATION '/elsewhere'                | exclusive t
+          ALTER TABLE p ADD PARTITION (d = 1, h = 2)             | exclusive p
+          ALTER TABLE p DROP PARTITION (d = 1, h = 2)            | exclusive p
+          MSCK REPAIR TABLE p                                    | exclusive p
           """)
   void aStatementTakesTheseLocks(String sql, String expected) throws Exception {
     LogicalPlan plan = new AddTableLocks(spark.session()).apply(spark.analyze(sql));
-    String locks = "-";
+    String locks = "";
     if (plan instanceof ExternalCommandExecutor executor) {
       locks =
           ((LockedCommand) executor.runner())
@@ -81,6 +85,7 @@ class AddTableLocksTest {
                   .map(lock -> (lock.getValue() ? "exclusive " : "shared ") + lock.getKey())
                   .collect(Collectors.joining(", "));
     }
-    assertEquals(expected, locks.replace("spark_catalog.default.", ""), sql);
+    assertEquals(
+        expected, locks.isEmpty() ? "-" : locks.replace("spark_catalog.default.", ""), sql);
   }
 }
