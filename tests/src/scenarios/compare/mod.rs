@@ -148,6 +148,9 @@ impl Servers {
                 .spark(SparkServer::builder().master("local[4,2]").runs_python())
                 .conf("spark.driver.memory", "1500m")
                 .conf("spark.sql.shuffle.partitions", "4")
+                // Each statement is new and has few rows, so compiling it takes longer than running it.
+                .conf("spark.sql.codegen.wholeStage", "false")
+                .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN")
         };
         let with_plugin = || {
             let server = server().conf(

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from pyspark.errors import PySparkException
-from pyspark.sql import functions
+from pyspark.sql.connect import functions
 from pyspark.sql.connect.session import SparkSession
 
 DOCUMENT = Path(__file__).resolve().parents[4] / "deploy/docs/differences.md"

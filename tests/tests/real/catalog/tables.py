@@ -438,6 +438,66 @@ def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 3L AS id")
 
 
+def during_insert(it, head, other):
+    """Ben runs `other` while the first stage of Ana's INSERT sleeps. Returns the error of the INSERT."""
+    key = uuid.uuid4().hex
+    waits = f"reflect('java.lang.System', 'setProperty', '{key}', 'x') || reflect('java.lang.Thread', 'sleep', 3000L)"
+    insert = f"{head} SELECT /*+ REPARTITION(1) */ id FROM range(7, 8, 1, 1) WHERE {waits} != ''"
+    with ThreadPoolExecutor(1) as thread:
+        error = thread.submit(error_of, lambda: it.ana.sql(insert))
+        has_begun = it.ana.sql(f"SELECT reflect('java.lang.System', 'getProperty', '{key}') = 'x' FROM range(1)")
+        until("the INSERT runs", lambda: has_begun.first()[0] or error.done())
+        it.ben.sql(other)
+        return error.result()
+
+
+@case("with_the_plug_in")
+def an_insert_that_succeeds_beside_ddl_has_its_rows_in_the_table(it):
+    ana, table = it.ana, it.table
+    ana.sql(f"CREATE TABLE {table} (id BIGINT) USING parquet")
+    error = during_insert(it, f"INSERT INTO {table}", f"ALTER TABLE {table} RENAME TO {table}_new")
+    assert error is None or "nothing was written" in error, error
+    equal(ids(ana, f"{table}_new"), [] if error else [7], "the renamed table")
+    ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT 1L AS id, 1 AS day")
+    moved = f"ALTER TABLE {table} PARTITION (day = 1) RENAME TO PARTITION (day = 2)"
+    equal(during_insert(it, f"INSERT INTO {table} PARTITION (day = 1)", moved), None, "the error")
+    equal(ids(ana, table), [1, 7], "the renamed partition")
+
+
+@case("with_the_plug_in")
+def two_overwrites_of_a_new_partition_leave_the_rows_of_one(it):
+    it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
+    it.ben.sql("SET spark.sql.sources.partitionOverwriteMode = dynamic")
+    during_insert(it, f"INSERT OVERWRITE {it.table} PARTITION (day = 1)", f"INSERT OVERWRITE {it.table} VALUES (2, 1)")
+    assert ids(it.ana, it.table) in ([2], [7])
+
+
+@case("with_the_plug_in")
+def a_view_of_another_schema_follows_its_table(it):
+    ana, ben, schema = it.ana, it.ben, it.table
+    for text in [f"CREATE SCHEMA {schema}", f"USE {schema}", "CREATE TABLE t USING parquet AS SELECT 1L AS id"]:
+        ana.sql(text)
+    ana.sql("CREATE VIEW v AS SELECT id FROM t")
+    equal(read_often(ben, f"{schema}.v"), [1], "at first")
+    add_file(it.folder, 2)
+    ana.sql(f"ALTER TABLE t SET LOCATION '{it.folder}'")
+    equal(ids(ben, f"{schema}.v"), [2], "after SET LOCATION")
+
+
+@case("with_the_plug_in")
+def a_view_of_a_folder_with_other_partition_columns_fails(it):
+    add_file(it.folder / "day=1", 1)
+    it.ana.read.parquet(str(it.folder)).createOrReplaceTempView("by_day")
+    (it.folder / "day=1").rename(it.folder / "hour=1")
+    fails(it.ana.table("by_day").collect, "Create the DataFrame or view again")
+
+
+@case("as_in_plain_spark")
+def a_folder_can_have_a_colon_in_its_name(it):
+    it.ana.range(2).write.parquet(f"{it.folder}/10:00/rows")
+    equal(ids(it.ana, by_path(f"{it.folder}/10:00/rows")), [0, 1], "the rows")
+
+
 @case("with_the_plug_in")
 def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
     ana, table = it.ana, it.table

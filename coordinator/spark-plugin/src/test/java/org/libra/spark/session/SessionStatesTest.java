@@ -521,4 +521,21 @@ class SessionStatesTest {
         .addArtifact(Path.of(name), file, Option.empty());
     changes(one, 0);
   }
+
+  @Test
+  void aSqlViewMovesAlsoIfSparkKeepsOnlyItsPlan() throws Exception {
+    open(one, JSON.createObjectNode());
+    run(
+        "SET spark.sql.legacy.storeAnalyzedPlanForView = true",
+        "CREATE TEMP VIEW planned AS SELECT id FROM range(3)");
+    assertEquals(3, move().table("planned").count());
+  }
+
+  @Test
+  void aSqlFunctionKeepsTheSpellingOfItsName() throws Exception {
+    open(one, JSON.createObjectNode());
+    run("CREATE TEMPORARY FUNCTION addTax(n INT) RETURN n + 1");
+    String query = "SELECT addTax(1)";
+    assertEquals(session(one).sql(query).schema(), move().sql(query).schema());
+  }
 }
