@@ -172,5 +172,7 @@ class Schema:
         for root in (self.tables, self.folder):
             for path in root.rglob("*"):
                 name = self.neutral(str(path.relative_to(root.parent.parent)))
-                found.append(f"{name}/" if path.is_dir() else f"{name} {path.stat().st_size}")
+                # Markers and summaries can contain times and paths.
+                size = "" if re.match(r"\.?_", path.name) else f" {path.stat().st_size}"
+                found.append(name + ("/" if path.is_dir() else size))
         return sorted(found)

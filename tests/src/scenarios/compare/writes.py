@@ -77,7 +77,7 @@ def first_difference(steps, wanted, found, counts, counted):
         if step.kind in counted:
             counts[counted[step.kind]] += 1
             counts[f"{counted[step.kind]} that failed on both sides"] += has_failed and plain.outcome == libra.outcome
-        if plain != libra and (title := known_difference(plain, libra, before)):
+        if plain != libra and (title := known_difference(step, plain, libra, before)):
             return count_known(counts, title)
         if plain.outcome != libra.outcome:
             kind = f"{describe(libra.outcome)} of a {step.kind} in place of {describe(plain.outcome)}"
@@ -92,7 +92,10 @@ def data_files(files):
     return [name for name in files if not name.endswith("/")]
 
 
-def known_difference(plain, libra, files_before):
+def known_difference(step, plain, libra, files_before):
+    is_missed = isinstance(plain.outcome, Failure) and plain.outcome.condition == "FAILED_READ_FILE.FILE_NOT_EXIST"
+    if is_missed and "overwrite" in step.code.lower() and not isinstance(libra.outcome, Failure):
+        return "An overwrite can read the files that it replaces"
     if not isinstance(libra.outcome, Failure) or data_files(libra.files) != data_files(files_before):
         return None
     if plain.outcome == libra.outcome:
