@@ -1,6 +1,6 @@
 //! `libra dev`: a Spark Connect server and coordinators on this machine with one command.
 //!
-//! In order: [`machine`] reports everything that is missing at once; [`install`] installs the pinned pyspark, which
+//! In order: [`machine`] reports everything that is missing at once; [`mod@install`] installs the pinned pyspark, which
 //! contains the whole server; [`metastore`] starts the catalog; [`spark`] starts the server; [`nodes`] starts the
 //! coordinators; [`login`] finds the token if the coordinators require one; [`examples`] creates tables and prints
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.

@@ -99,6 +99,7 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "name" if path.contains("/files/") => FILE_NAME,
         "Idempotency-Key" => KEY,
         "X-Libra-User" => USER,
+        "user" if path.ends_with("/statements") => USER,
         "Last-Event-ID" => EVENT_ID,
         "state" => return Some(Form::OneOf(&STATES)),
         "bigint" => return Some(Form::OneOf(&BIGINTS)),

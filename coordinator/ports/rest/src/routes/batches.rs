@@ -54,6 +54,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses(
         (status = 201, description = "The batch was accepted", body = Batch,
             headers(("Location" = String, description = "Its URL"))),
+        (status = 409, description = "No Spark cluster runs batches"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
         (status = 429, description = "A limit is reached"),
     ))]
