@@ -8,7 +8,7 @@
 //!   Hadoop cluster.
 //! - [`Libra`] is one coordinator process with its own data directory.
 //! - [`Cluster`] is a cluster of coordinators. [`Links`] controls the network between them.
-//! - [`pyspark`] runs Spark's own client. [`Api`] calls one coordinator. [`Certificates`] are for
+//! - [`pyspark()`] runs Spark's own client. [`Api`] calls one coordinator. [`Certificates`] are for
 //!   coordinators with TLS.
 //! - [`IdentityProvider`] is an OpenID Connect provider.
 //!

@@ -88,7 +88,7 @@ impl SparkBuilder {
         self
     }
 
-    /// Uses the interpreter of [`super::pyspark`], because Python functions need the same version
+    /// Uses the interpreter of [`super::pyspark()`], because Python functions need the same version
     /// on both sides.
     #[must_use]
     pub fn runs_python(mut self) -> Self {

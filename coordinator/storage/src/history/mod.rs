@@ -1,8 +1,8 @@
 //! The history keeps ended statements for weeks, without their rows. Each node has the whole history in its own SQLite
 //! file.
 //!
-//! The registry has only the newest statements, in memory. [`record`] writes each statement to the history soon after
-//! the statement's end, and the registry keeps the statement until then. [`exchange`] asks other nodes for statements
+//! The registry has only the newest statements, in memory. [`mod@record`] writes each statement to the history soon after
+//! the statement's end, and the registry keeps the statement until then. [`mod@exchange`] asks other nodes for statements
 //! that are missing in this node's history.
 //!
 //! A trigram index (FTS5) finds any part of a statement's text. [`UsageReport`] reads daily sums, which are kept for 13
