@@ -26,6 +26,10 @@ pub struct Metastore {
     process: Option<GroupProcess>,
     port: u16,
     home: PathBuf,
+    /// Empty for a local folder.
+    warehouse: String,
+    class_path: String,
+    settings: Vec<(String, String)>,
     dir: TempDir,
 }
 
@@ -35,10 +39,22 @@ impl Metastore {
     /// # Errors
     /// If `SPARK_HOME` is not set, or it does not answer within two minutes.
     pub async fn start() -> Result<Self> {
+        Self::start_on("", "", Vec::new()).await
+    }
+
+    /// Starts it with a warehouse on another file system, which needs this class path and these settings of Hadoop.
+    pub(super) async fn start_on(
+        warehouse: &str,
+        class_path: &str,
+        settings: Vec<(String, String)>,
+    ) -> Result<Self> {
         let mut metastore = Self {
             process: None,
             port: free_port()?,
             home: required("SPARK_HOME")?.into(),
+            warehouse: warehouse.to_owned(),
+            class_path: class_path.to_owned(),
+            settings,
             dir: tempfile::tempdir()?,
         };
         metastore.restart().await?;
@@ -68,6 +84,7 @@ impl Metastore {
             .args([CLASS, "-p", &self.port.to_string()])
             .current_dir(self.dir.path())
             .env("SPARK_HOME", &self.home)
+            .env("SPARK_DIST_CLASSPATH", &self.class_path)
             .env("JAVA_TOOL_OPTIONS", JAVA_OPTIONS);
         let url = format!(
             "jdbc:derby:;databaseName={};create=true",
@@ -81,6 +98,9 @@ impl Metastore {
             ("hive.metastore.warehouse.dir", &self.warehouse()),
             ("hive.async.log.enabled", "false"),
         ] {
+            command.arg("--hiveconf").arg(format!("{key}={value}"));
+        }
+        for (key, value) in &self.settings {
             command.arg("--hiveconf").arg(format!("{key}={value}"));
         }
         let log = self.dir.path().join("metastore.log");
@@ -97,7 +117,10 @@ impl Metastore {
     }
 
     fn warehouse(&self) -> String {
-        self.dir.path().join("warehouse").display().to_string()
+        match self.warehouse.as_str() {
+            "" => self.dir.path().join("warehouse").display().to_string(),
+            url => url.to_owned(),
+        }
     }
 
     /// A Spark server with Libra's plug-in that has its tables here.

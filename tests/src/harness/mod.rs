@@ -3,7 +3,7 @@
 //!
 //! - [`SparkServer`] is a Spark server of one test, which may kill it. [`SharedSpark`] is the
 //!   server that `tests/run` starts for all tests.
-//! - [`Metastore`] is a catalog that several Spark servers share.
+//! - [`Metastore`] is a catalog that several Spark servers share. [`Lake`] adds an object store and table formats.
 //! - [`Standalone`] is a Spark Standalone cluster, for applications that Libra launches. [`Yarn`] is a
 //!   Hadoop cluster.
 //! - [`Libra`] is one coordinator process with its own data directory.
@@ -19,6 +19,7 @@ mod api;
 mod cluster;
 mod command;
 mod disk;
+mod lake;
 mod libra;
 mod marker;
 mod metastore;
@@ -30,6 +31,7 @@ mod pyspark;
 mod spark;
 mod spark_rest;
 mod standalone;
+mod store_proxy;
 mod terminal;
 mod tls;
 mod variables;
@@ -44,6 +46,7 @@ pub use api::{
 pub use cluster::{Cluster, ClusterBuilder, Profile};
 pub use command::{CommandOutput, create_token, libra, libra_on_terminal};
 pub use disk::bytes_below;
+pub use lake::{Lake, ObjectStore};
 pub use libra::{Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary};
 pub use marker::Marker;
 pub use metastore::Metastore;
@@ -55,6 +58,7 @@ pub use pyspark::{pyspark, run_users, tokens_of_users};
 pub use spark::{SharedSpark, SparkBuilder, SparkServer};
 pub use spark_rest::{SparkRest, Work};
 pub use standalone::{MasterApplication, MasterDriver, MasterView, Standalone};
+pub use store_proxy::{HeldRequest, StoreProxy};
 pub use terminal::Terminal;
 pub use tls::Certificates;
 pub use wait::{sleep_for, until, until_some};

@@ -19,7 +19,8 @@ use super::variables::required;
 use super::wait::until_some;
 
 /// Options for short-lived servers: they halve the processor time of a start.
-pub(super) const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
+pub(super) const JAVA_OPTIONS: &str =
+    "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC";
 const MAIN_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
 const INTERCEPTORS: &str = "spark.connect.grpc.interceptor.classes";
 const READY: &str = "Spark Connect server started at";

@@ -28,7 +28,7 @@ async fn real_two_users_share_iceberg_tables() -> Result<()> {
     let spark = spark.start().await?;
     let libra = Libra::on(&spark.endpoint()).start().await?;
 
-    run_users("real/iceberg/two_users.py", &libra, &[]).await?;
+    run_users("real/lake/two_users.py", &libra, &[]).await?;
 
     // The same Spark now checks rights.
     drop(libra);

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Installs an object store, and the jars of s3a, Delta Lake and Iceberg for Spark 4.1. Prints the variables that name them:
+#
+#   eval "$(tests/lake.sh)"
+#
+# Needs Maven. SeaweedFS (`weed`) must be installed, or else micromamba, which gets it from conda-forge.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")"
+
+seaweed="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/seaweedfs"
+if ! weed="$(PATH="$seaweed/bin:$PATH" command -v weed)"; then
+  command -v micromamba >/dev/null || { echo "these tests need SeaweedFS 4.18 (weed), or micromamba to install it" >&2; exit 1; }
+  micromamba create --quiet --yes --prefix "$seaweed" --channel conda-forge seaweedfs=4.18 >&2
+  weed="$seaweed/bin/weed"
+fi
+jars=''
+for artifact in io.delta:delta-{spark_4.1_2.13,storage,kernel-{api,defaults,unitycatalog}}:4.4.1 \
+  io.unitycatalog:unitycatalog-{client,hadoop}:0.6.0 org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 \
+  org.apache.hadoop:hadoop-aws:3.4.2 software.amazon.awssdk:bundle:2.35.4 \
+  software.amazon.s3.analyticsaccelerator:analyticsaccelerator-s3:1.3.1; do
+  jars+="${jars:+:}$(./jar.sh "$artifact")"
+done
+committers="$(./jar.sh org.apache.spark:spark-hadoop-cloud_2.13:4.1.4)"
+printf 'export LIBRA_TEST_WEED=%q LIBRA_TEST_LAKE=%q LIBRA_TEST_CLOUD_COMMITTERS=%q\n' "$weed" "$jars" "$committers"
