@@ -48,6 +48,7 @@ const AS_JSON: &[&str] = &[
     "LeaseDiagnosis",
     "ListEndpointsResponse",
     "ListGrantsResponse",
+    "ListLocksResponse",
     "ListSessionsResponse",
     "ListSettingsResponse",
     "ListStatementsResponse",
@@ -59,6 +60,7 @@ const AS_JSON: &[&str] = &[
     "Pool",
     "PoolChanged",
     "PoolRemoved",
+    "Promise",
     "RaftDiagnosis",
     "RebalanceSessionsResponse",
     "RestoreResponse",
@@ -75,6 +77,7 @@ const AS_JSON: &[&str] = &[
     "Statement",
     "StatementError",
     "StatementResult",
+    "TableLock",
     "Token",
     "TokenCreated",
     "TokenRevoked",
@@ -242,6 +245,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.SessionRecord.closed_by")
         .boxed(".libra.registry.v1.StatementRecord.cancelled_by")
         .boxed(".libra.registry.v1.StatementRecord.forwarded")
+        // The plug-in sends its locks as JSON.
+        .message_attribute(
+            ".libra.registry.v1.Lock",
+            r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "camelCase")]"#,
+        )
         .btree_map(".libra.raft.v1")
         .btree_map(".libra.admin.v1")
         // Comments of a .proto are prose, not doctests.

@@ -247,6 +247,9 @@ def endpoints(node):
     node.call("RemoveEndpoint", name=name)
     node.refused("FAILED_PRECONDITION", "LAST_ENDPOINT", "RemoveEndpoint", name=in_use)
     node.refused("NOT_FOUND", "ENDPOINT_NOT_FOUND", "ChangeEndpoint", name=name)
+    assert {it.server for it in node.call("ListPromises").promises} == {in_use}
+    assert not node.call("ListLocks").locks
+    assert not node.call("ReleaseLocks", owner=in_use).changed
 
 
 def members(nodes, fourth, fourth_grpc):

@@ -45,11 +45,12 @@ pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
-    CatalogObject, GrantAnswer, GrantRequest, Operations, SparkOperation, TableWait,
+    CatalogObject, GrantAnswer, GrantRequest, Operations, PromiseReport, SparkOperation,
+    StoppedWrite, TableWait, WritePhase,
 };
 pub use pushed_state::{
-    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
-    StateSource,
+    GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON,
+    Revision, StateSource,
 };
 pub use seal::Poisoned;
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};

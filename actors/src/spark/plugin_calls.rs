@@ -11,10 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use libra_proto::admin::PromiseState;
 use libra_proto::registry::StatementAccess;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetOption, Operation, Set};
 use libra_proto::spark::{ConfigRequest, KeyValue};
+use libra_proto::types::{LOCKS_FEATURE, LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -38,6 +40,8 @@ const CALL_HEADER: &str = "libra-call";
 const REVISION_HEADER: &str = "libra-revision";
 /// The trailer by which the plug-in says that it has refused a statement because its state is too old.
 const BEHIND_TRAILER: &str = "libra-behind";
+/// The request header that says where a statement takes its locks.
+const LOCKS_HEADER: &str = "libra-locks";
 
 const STATE_KEY: &str = "libra.state";
 const OPERATIONS_KEY: &str = "libra.operations";
@@ -50,10 +54,22 @@ const OBJECT_KEY: &str = "libra.object/";
 const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
 /// The answer is the number of running tasks of each operation that has some.
 const TASKS_KEY: &str = "libra.tasks";
+const LOCKS_KEY: &str = "libra.locks";
+const PROMISES_KEY: &str = "libra.promises";
+/// The id of an operation follows.
+const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
 
-/// The features of a plug-in that knows [`OBJECT_KEY`] and [`MISSING_RIGHTS_KEY`].
+/// The features of a plug-in that knows the keys with these names.
 const OBJECT_FEATURE: &str = "catalog-object";
 const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
+const PROMISES_FEATURE: &str = "promises";
+const STOPPED_WRITE_FEATURE: &str = "stopped-write";
+
+/// Why Libra refuses a server with an old plug-in, and what an operator can do.
+pub(super) const OLD_PLUGIN: [&str; 2] = [
+    "its plug-in locks tables only in files, where other writers do not look",
+    "install the plug-in of this release and restart Spark; until then: libra admin settings set table-locks files",
+];
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -156,7 +172,87 @@ pub struct TableWait {
     pub operations: Vec<String>,
 }
 
+/// Whether one of Libra's promises holds on a server. The texts are empty if it does.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PromiseReport {
+    pub promise: String,
+    pub state: PromiseState,
+    pub reason: String,
+    pub cure: String,
+}
+
+/// What the plug-in knows about a write that somebody has tried to stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoppedWrite {
+    pub phase: WritePhase,
+    /// The plug-in holds interrupts back, and the write will end by itself.
+    pub is_ending: bool,
+}
+
+/// How far a write had come when it was stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WritePhase {
+    /// It has written nothing, and its commit will be refused.
+    BeforeCommit,
+    /// It commits once, after its last job. If a job fails, it has written nothing.
+    CommitsAfterJobs,
+    /// It may have committed, even if a job fails.
+    MayHaveCommitted,
+}
+
 impl Client {
+    /// Whether the plug-in takes locks in the registry.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn takes_locks(&self) -> Result<bool, SparkError> {
+        self.has_feature(LOCKS_FEATURE).await
+    }
+
+    /// Whether Spark has a plug-in that locks only in files.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn has_old_plugin(&self) -> Result<bool, SparkError> {
+        Ok(!self.takes_locks().await? && self.ask_plugin(TASKS_KEY.to_owned()).await?.is_some())
+    }
+
+    /// Gives the plug-in the answer to its last report, and waits up to 2 s for its next one. `None` without a plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn exchange_locks(
+        &self,
+        answer: &LockAnswer,
+    ) -> Result<Option<LockReport>, SparkError> {
+        let report = self.set_in_plugin(LOCKS_KEY, json!(answer).to_string(), 2 * CALL_LIMIT);
+        report.await?.map(|report| self.read(&report)).transpose()
+    }
+
+    /// Which promises hold on this server. `None` if it has no plug-in that tells them.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn promises(&self) -> Result<Option<Vec<PromiseReport>>, SparkError> {
+        self.ask_if_supported(PROMISES_FEATURE, PROMISES_KEY.to_owned())
+            .await
+    }
+
+    /// What the plug-in knows about an operation that was interrupted; `None` if nothing. Without an answer the
+    /// operation may have committed.
+    pub(crate) async fn stopped_write(&self, operation_id: &str) -> Option<StoppedWrite> {
+        let key = format!("{STOPPED_WRITE_KEY}{operation_id}");
+        match self.ask_if_supported(STOPPED_WRITE_FEATURE, key).await {
+            Ok(write) => write.flatten(),
+            Err(_) => Some(StoppedWrite {
+                phase: WritePhase::MayHaveCommitted,
+                is_ending: false,
+            }),
+        }
+    }
+
     /// Tells the plug-in Libra's protocol version, and asks for its own. `None` without a plug-in, and with that of
     /// 48bcabc. The call has no key, because that plug-in logs an error for each key that it does not know.
     pub(super) async fn hello(&self) -> Result<Option<Hello>, SparkError> {
@@ -165,11 +261,22 @@ impl Client {
         answer.map(|answer| self.read(&answer)).transpose()
     }
 
-    /// Makes an optional call. `None` if the plug-in lacks the feature, or does not answer in time.
-    async fn ask_if_supported<T: DeserializeOwned>(&self, feature: &str, key: String) -> Option<T> {
-        let hello = self.hello().await.ok()??;
-        hello.features.iter().find(|it| *it == feature)?;
-        self.read(&self.ask_plugin(key).await.ok()??).ok()
+    async fn has_feature(&self, feature: &str) -> Result<bool, SparkError> {
+        let hello = self.hello().await?;
+        Ok(hello.is_some_and(|hello| hello.features.iter().any(|it| it == feature)))
+    }
+
+    /// Makes an optional call. `None` if the plug-in lacks the feature.
+    async fn ask_if_supported<T: DeserializeOwned>(
+        &self,
+        feature: &str,
+        key: String,
+    ) -> Result<Option<T>, SparkError> {
+        if !self.has_feature(feature).await? {
+            return Ok(None);
+        }
+        let answer = self.ask_plugin(key).await?;
+        answer.map(|answer| self.read(&answer)).transpose()
     }
 
     /// Parses an answer of the plug-in.
@@ -231,13 +338,15 @@ impl Client {
     /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
     pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
         let key = format!("{OBJECT_KEY}{}", json!(grant));
-        self.ask_if_supported(OBJECT_FEATURE, key).await
+        self.ask_if_supported(OBJECT_FEATURE, key).await.ok()?
     }
 
     /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
     pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
         let key = MISSING_RIGHTS_KEY.to_owned();
-        self.ask_if_supported(MISSING_RIGHTS_FEATURE, key).await
+        self.ask_if_supported(MISSING_RIGHTS_FEATURE, key)
+            .await
+            .ok()?
     }
 
     /// Ends a GRANT or REVOKE statement.
@@ -259,8 +368,12 @@ impl Client {
     /// Sends this state to the plug-in. If the plug-in already has a later state, it keeps the later state.
     ///
     /// # Errors
-    /// When Spark gives no answer in time.
+    /// When Spark gives no answer in time, or the plug-in is too old. Without the state it refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
+        if state.refuses_old_plugins() && self.has_old_plugin().await? {
+            let message = format!("{}: {}", self.endpoint().name(), OLD_PLUGIN.join("; "));
+            return Err(SparkError::rejected(&message));
+        }
         // An error is impossible, because the state consists only of texts and numbers.
         let state = serde_json::to_string(state).unwrap_or_default();
         let revision = self.set_in_plugin(STATE_KEY, state, CALL_LIMIT).await?;
@@ -295,7 +408,7 @@ impl Client {
         };
         if !self.has_plugin() {
             let pushed = self.push(&state).await;
-            pushed.map_err(|error| Status::unavailable(error.to_string()))?;
+            pushed.map_err(not_pushed)?;
         }
         if self.has_plugin() {
             return Ok(());
@@ -348,13 +461,13 @@ impl Client {
         let begun = Instant::now();
         for _ in 0..MAX_ATTEMPTS {
             let state = self.state();
-            match send(revision_header(state.as_deref())).await {
+            match send(state_headers(state.as_deref())).await {
                 Err(status) if is_behind(&status) => {}
                 answer => return answer,
             }
             if let Some(state) = state {
                 let pushed = self.push(&state).await;
-                pushed.map_err(|error| Status::unavailable(error.to_string()))?;
+                pushed.map_err(not_pushed)?;
             }
             if begun.elapsed() > REPEAT_WITHIN {
                 return Err(Status::unavailable("Libra's plug-in in Spark is slow"));
@@ -398,10 +511,27 @@ impl Client {
     }
 }
 
-fn revision_header(state: Option<&PushedState>) -> HeaderMap {
-    let value = state.and_then(|it| HeaderValue::from_str(&it.revision.to_string()).ok());
-    let header = value.map(|value| (HeaderName::from_static(REVISION_HEADER), value));
-    header.into_iter().collect()
+fn state_headers(state: Option<&PushedState>) -> HeaderMap {
+    let revision = state.map(|it| (REVISION_HEADER, it.revision.to_string()));
+    let locks = state.and_then(|it| Some((LOCKS_HEADER, it.locks.as_ref()?.to_string())));
+    let header = |(name, value)| {
+        Some((
+            HeaderName::from_static(name),
+            HeaderValue::try_from(value).ok()?,
+        ))
+    };
+    revision
+        .into_iter()
+        .chain(locks)
+        .filter_map(header)
+        .collect()
+}
+
+fn not_pushed(error: SparkError) -> Status {
+    match error.kind {
+        SparkErrorKind::Rejected => Status::failed_precondition(error.error.message),
+        _ => Status::unavailable(error.to_string()),
+    }
 }
 
 fn is_behind(status: &Status) -> bool {
@@ -434,14 +564,18 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE],
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE],
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY],
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER],
+                CANCEL_JOBS_HEADER, LOCKS_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<Hello>("hello");
+        check::<LockReport>("lock-report");
+        check::<LockAnswer>("lock-answer");
+        check::<PromiseReport>("promise");
+        check::<StoppedWrite>("stopped-write");
         check::<Operations>("operations");
         check::<GrantRequest>("grant-request");
         check::<session::Open>("session-open");
@@ -459,6 +593,7 @@ mod tests {
     fn state_and_caller_are_as_in_the_examples() {
         let (rights, groups) = (&example("state")["rights"], ["analysts".to_owned()]);
         let state = PushedState {
+            locks: None,
             revision: Revision {
                 clock_ms: 1_767_225_600_042,
                 index: 17,

@@ -49,6 +49,24 @@ pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
     pub rights: PushedRights,
+    /// `None` until all nodes know locks. It travels with each statement, because clusters can share a server.
+    #[serde(skip)]
+    pub locks: Option<LockPlace>,
+}
+
+/// Where a statement or a batch takes its locks. The plug-in gets it as `registry:ID` or `files:ID`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockPlace {
+    pub registry_id: String,
+    /// Whether it takes them in files too.
+    pub has_files: bool,
+}
+
+impl fmt::Display for LockPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let place = if self.has_files { "files" } else { "registry" };
+        write!(f, "{place}:{}", self.registry_id)
+    }
 }
 
 /// Who may do what in Spark.
@@ -137,6 +155,11 @@ impl PushedState {
         // Base64 is always a valid header value.
         let value = value.unwrap_or_else(|_| HeaderValue::from_static(""));
         (HeaderName::from_static(CALLER_HEADER), value)
+    }
+
+    /// Whether a plug-in that locks only in files would go unseen by other writers.
+    pub fn refuses_old_plugins(&self) -> bool {
+        self.locks.as_ref().is_some_and(|it| !it.has_files)
     }
 
     /// Whether a statement with this access must not run without the plug-in.

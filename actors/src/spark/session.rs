@@ -20,6 +20,7 @@ use super::client::{Client, Rpc, user_context};
 use super::details;
 use super::error::{SparkError, SparkErrorKind};
 use super::jobs::{self, Jobs};
+use super::plugin_calls::StoppedWrite;
 
 /// The request header with the pool of a statement, for Libra's plug-in in Spark's driver.
 pub const POOL_HEADER: &str = "libra-pool";
@@ -130,6 +131,11 @@ impl SparkSession {
     /// Whether Spark may still run tasks of an operation that has ended. Also true if Spark does not answer.
     pub async fn may_have_tasks(&self, operation_id: &str) -> bool {
         self.client.may_have_tasks(operation_id).await
+    }
+
+    /// What the plug-in knows about a write that was interrupted; `None` if nothing.
+    pub(crate) async fn stopped_write(&self, operation_id: &str) -> Option<StoppedWrite> {
+        self.client.stopped_write(operation_id).await
     }
 
     /// How the jobs of an ended operation have ended. `None` if Spark's web UI does not answer.

@@ -1,12 +1,12 @@
 //! Determines what a statement may have written before Spark stopped it.
 //!
-//! Only [`end_of_cancelled`] calls Spark.
+//! Only [`Effect::ask_spark`] calls Spark.
 
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::sql::{Kind, is_one_of as is, next_token};
 use libra_proto::types::ErrorClass;
 
-use crate::spark::{Jobs, SparkSession};
+use crate::spark::{Jobs, SparkSession, WritePhase};
 
 use super::machine::{MAY_HAVE_WRITTEN, Stopped};
 
@@ -75,6 +75,29 @@ impl Effect {
         matches!(self, Self::Rows | Self::Deletion)
     }
 
+    /// Finds out how far a cancelled operation had come. The plug-in sees the commit, so its word counts before the
+    /// text of the statement.
+    pub(super) async fn ask_spark(
+        mut self,
+        spark: &SparkSession,
+        operation: &str,
+        mut known: Evidence,
+    ) -> Stopped {
+        if self == Self::Nothing || known.answered {
+            return self.when_stopped(known);
+        }
+        match spark.stopped_write(operation).await.map(|it| it.phase) {
+            Some(WritePhase::BeforeCommit) => return Stopped::BeforeAnyEffect,
+            Some(WritePhase::MayHaveCommitted) => return Stopped::Unclear,
+            Some(WritePhase::CommitsAfterJobs) => self = Self::Deletion,
+            None => {}
+        }
+        if self.is_by_jobs() && known.jobs.is_none() {
+            known.jobs = spark.jobs(operation).await;
+        }
+        self.when_stopped(known)
+    }
+
     /// How far an operation with this effect had come when Spark cancelled it.
     pub(super) fn when_stopped(self, evidence: Evidence) -> Stopped {
         match (self, evidence.jobs) {
@@ -88,10 +111,11 @@ impl Effect {
 }
 
 /// How a client's statement ends after Spark has cancelled its operation: the state, and the error if there is
-/// one. The state is `cancelled` only if the operation has written nothing.
+/// one. The state is `cancelled` only if the operation has written nothing. `error` is Spark's, if it is known.
 pub async fn end_of_cancelled(
     spark: &SparkSession,
     statement: &StatementRecord,
+    error: Option<&StatementError>,
 ) -> (StatementState, Option<StatementError>) {
     let forwarded = statement.forwarded.as_ref();
     let effect = if forwarded.is_some_and(|forwarded| forwarded.only_reads) {
@@ -102,13 +126,15 @@ pub async fn end_of_cancelled(
     } else {
         Effect::of(&statement.code)
     };
-    let jobs = if effect.is_by_jobs() {
-        spark.jobs(&statement.operation_id).await
-    } else {
-        None
+    let has_failed_job = error.is_some_and(|it| it.error_class == "SPARK_JOB_CANCELLED");
+    let known = Evidence {
+        answered: false,
+        jobs: has_failed_job.then_some(Jobs::Failed),
     };
-    let answered = false;
-    match effect.when_stopped(Evidence { answered, jobs }) {
+    match effect
+        .ask_spark(spark, &statement.operation_id, known)
+        .await
+    {
         Stopped::BeforeAnyEffect => (StatementState::Cancelled, None),
         Stopped::Unclear | Stopped::AfterItsEnd => {
             let error = ErrorClass::OutcomeUnknown.error(MAY_HAVE_WRITTEN);

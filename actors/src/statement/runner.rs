@@ -431,16 +431,16 @@ impl Runner {
             // The job was cancelled in Spark, not by Libra.
             return Failure::Statement(*error.error);
         }
-        let effect = self.effect();
-        let jobs = match error.kind {
-            SparkErrorKind::JobCancelled => Some(Jobs::Failed),
-            SparkErrorKind::OperationCanceled if effect.is_by_jobs() && !answered => {
-                self.spark.jobs(&self.statement.operation_id).await
-            }
-            _ => None,
+        let jobs = (error.kind == SparkErrorKind::JobCancelled).then_some(Jobs::Failed);
+        let (effect, known) = (self.effect(), Evidence { answered, jobs });
+        let stopped = if error.is_cancel() {
+            effect
+                .ask_spark(&self.spark, &self.statement.operation_id, known)
+                .await
+        } else {
+            effect.when_stopped(known)
         };
-        let evidence = Evidence { answered, jobs };
-        failure_of(error, effect.when_stopped(evidence))
+        failure_of(error, stopped)
     }
 
     /// Stores one response. Returns an event if the runner must stop reading responses.

@@ -39,7 +39,7 @@ impl Runner {
         let limit = Duration::from_millis(self.limits.stop_ms);
         let writes = self.effect().is_by_jobs();
         let begun = Instant::now();
-        let (mut answered, mut pause) = (begun, MIN_PAUSE);
+        let (mut answered, mut waits_since, mut pause) = (begun, begun, MIN_PAUSE);
         loop {
             if self.fence.pass().await == Owner::Another {
                 return Event::Owner(false);
@@ -60,7 +60,14 @@ impl Runner {
                 }
                 Err(_) => return Event::StopUnanswered,
             }
-            if begun.elapsed() > STOP_TIMEOUT {
+            if begun.elapsed() > CANCEL_ONLY_JOBS_TIME {
+                // A commit on an object store can take minutes.
+                let write = self.spark.stopped_write(&self.statement.operation_id).await;
+                if write.is_some_and(|it| it.is_ending) {
+                    waits_since = Instant::now();
+                }
+            }
+            if waits_since.elapsed() > STOP_TIMEOUT {
                 return Event::StopUnanswered;
             }
             sleep(pause).await;

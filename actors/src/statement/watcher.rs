@@ -81,7 +81,7 @@ impl Watcher {
                 return Outcome::NotOurs;
             }
             let end = if self.must_stop() || stops_since.is_some() {
-                let since = *stops_since.get_or_insert_with(Instant::now);
+                let since = stops_since.get_or_insert_with(Instant::now);
                 self.stop(since).await
             } else {
                 self.check(&mut last_check).await
@@ -157,7 +157,7 @@ impl Watcher {
     /// Interrupts the operation. `since` is the time of the first interrupt. If [`STOP_WITHIN`] has passed since
     /// then, also makes sure that the operation does not run. Returns how the statement ends; `None` = the
     /// operation has not ended yet.
-    async fn stop(&self, since: Instant) -> Result<Option<End>, SparkError> {
+    async fn stop(&self, since: &mut Instant) -> Result<Option<End>, SparkError> {
         let operation = &self.statement.operation_id;
         if let Some(query) = self.streaming_query().await {
             self.spark.stop_stream(&query).await?;
@@ -172,12 +172,19 @@ impl Watcher {
             && first.cancel_requested_at_ms == 0
             && first.timed_out_at_ms == 0;
         self.spark.interrupt(operation, false).await?;
+        let write = self.spark.stopped_write(operation).await;
+        if write.is_some_and(|it| it.is_ending) {
+            // To release the operation now would interrupt its commit.
+            *since = Instant::now();
+        }
         let state = self.spark.status(operation).await?;
         if state == Some(OperationState::Succeeded) && is_unpoisoned {
             return Ok(Some((StatementState::Succeeded, None)));
         }
         if state == Some(OperationState::Cancelled) {
-            return Ok(Some(end_of_cancelled(&self.spark, &self.statement).await));
+            return Ok(Some(
+                end_of_cancelled(&self.spark, &self.statement, None).await,
+            ));
         }
         if since.elapsed() < STOP_WITHIN {
             return Ok(None);
@@ -194,7 +201,9 @@ impl Watcher {
                 return Ok(Some(end));
             }
         }
-        Ok(Some(end_of_cancelled(&self.spark, &self.statement).await))
+        Ok(Some(
+            end_of_cancelled(&self.spark, &self.statement, None).await,
+        ))
     }
 
     /// The streaming query that the operation has started. If the client was lost before it received the

@@ -51,6 +51,9 @@ pub struct BatchDriverReport {
     /// The tables and views that the program has changed so far.
     #[serde(default)]
     pub writes: Vec<String>,
+    /// The features of the driver's plug-in.
+    #[serde(default)]
+    pub features: Vec<String>,
 }
 
 /// A coordinator's response to a [`BatchDriverReport`].

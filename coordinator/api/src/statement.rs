@@ -131,7 +131,8 @@ pub struct WaitingFor {
     /// The ids of the statements that this one waits for, if Libra knows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub job_ids: Vec<String>,
-    /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps.
+    /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps. With
+    /// `table`: which server or batch has the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

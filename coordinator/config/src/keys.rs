@@ -18,6 +18,7 @@ use super::parse::{
 use super::ports::{PORTS, Port};
 use super::settings::{
     AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, Node, RIGHTS_MODES, Secret,
+    TABLE_LOCKS,
 };
 
 /// The kind of value that a key takes, with the function that stores the value in [`Config`].
@@ -683,6 +684,11 @@ static OTHER_KEYS: &[Key] = &[
         "off",
         "Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on",
         |c, v| put(&mut c.security.rights, rights_mode(v)),
+    ),
+    unset(
+        "libra.table-locks",
+        "Where Spark locks tables: registry, or also files for older plug-ins; default: registry in a new cluster",
+        |c, v| put(&mut c.table_locks, word(v, &TABLE_LOCKS)),
     ),
     unset(
         "libra.audit.file",

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libra_proto::registry::{
-    DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode,
+    DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode, TableLocks,
 };
 use libra_proto::types::{Address, NodeId};
 
@@ -32,6 +32,8 @@ pub struct Config {
     pub http: Http,
     /// `libra.security`: authentication and roles.
     pub security: Security,
+    /// Where Spark keeps the locks and versions of tables.
+    pub table_locks: TableLocks,
     pub tls: Tls,
     pub audit: Audit,
     pub log: Log,
@@ -259,6 +261,12 @@ pub(super) const RIGHTS_MODES: [(&str, RightsMode); 3] = [
     ("on", RightsMode::On),
 ];
 
+/// The values of `libra.table-locks`.
+pub(super) const TABLE_LOCKS: [(&str, TableLocks); 2] = [
+    ("registry", TableLocks::Registry),
+    ("files", TableLocks::Files),
+];
+
 /// The values of `libra.session.default`.
 pub(super) const DEFAULT_SESSIONS: [(&str, DefaultSession); 2] = [
     ("shared", DefaultSession::Shared),
@@ -462,6 +470,7 @@ impl Config {
     /// A configuration in which all fields are empty. The loader then sets the defaults.
     pub(super) fn blank() -> Self {
         Self {
+            table_locks: TableLocks::Unspecified,
             node: Node::default(),
             cluster: Cluster::default(),
             session: Session::default(),

@@ -4,6 +4,7 @@
 //! - `batches`: time limits, retention and files of batches.
 //! - `cut_off`: moves sessions to nodes that can reach their Spark server.
 //! - `session_moves`: continues sessions on other Spark servers when theirs has ended or is drained.
+//! - `locks`: the locks and versions of tables.
 //! - `probes`: health of the Spark endpoints and of the disk.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
@@ -18,6 +19,7 @@ mod cut_off;
 mod event_log;
 mod first_token;
 mod leader_note;
+mod locks;
 mod probes;
 mod read_limits;
 mod repair;
@@ -44,6 +46,7 @@ pub(crate) use cut_off::run as cut_off;
 pub(crate) use event_log::EventLog;
 pub(crate) use first_token::run as first_token;
 pub(crate) use leader_note::run as note_leadership;
+pub(crate) use locks::run as locks;
 pub use probes::PortProbe;
 pub(crate) use probes::Probes;
 pub(crate) use read_limits::run as read_limits;

@@ -226,6 +226,10 @@ impl Parts {
             background::rights(registry.clone(), self.service.clone(), client),
         );
         tasks.spawn(
+            "locks",
+            background::locks(registry.clone(), self.service.clone(), client),
+        );
+        tasks.spawn(
             "spark-operations",
             self.service.clone().watch_spark_operations(client),
         );

@@ -54,7 +54,7 @@ async fn admit(node: &TestNode, id: &str, driver: &str) -> Value {
         node,
         id,
         SECRET,
-        json!({ "driver": driver, "phase": "starting" }),
+        json!({ "driver": driver, "phase": "starting", "features": ["table-locks"] }),
     )
     .await
 }

@@ -9,8 +9,8 @@
 /// released version knows a command or a record, any change to what `apply` does with it needs a new level.
 ///
 /// - 10: the previous released version, 48bcabc.
-/// - 11: the changes that have a constant with this value.
-pub const FEATURE_LEVEL: u32 = 11;
+/// - 11, 12: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 12;
 
 /// From this feature level on, a restore takes over the tokens of the backup.
 pub const RESTORED_TOKENS_LEVEL: u32 = 11;
@@ -24,6 +24,9 @@ pub const POOL_LIMIT_LEVEL: u32 = 11;
 /// From this feature level on, statements of a Livy session run in order. The registry also keeps the name of such a
 /// session, and the tables that a batch uses.
 pub const LIVY_LEVEL: u32 = 11;
+
+/// From this feature level on, the registry has the locks and versions of tables.
+pub const TABLE_LOCKS_LEVEL: u32 = 12;
 
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;

@@ -9,6 +9,7 @@ mod ids;
 mod job_properties;
 mod levels;
 mod limits;
+mod locks;
 mod pool_terms;
 mod session_state;
 mod setting;
@@ -25,5 +26,6 @@ pub use ids::{BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, Sess
 pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
+pub use locks::{LOCK_TIMEOUT, LOCKS_FEATURE, LockAnswer, LockReport, QueuedLock};
 pub use session_state::{LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 pub use upload::UploadReference;

@@ -18,6 +18,7 @@ mod error;
 mod idempotency;
 mod index_maps;
 mod indexes;
+mod locks;
 mod lost_state;
 mod placement;
 mod pool_limits;

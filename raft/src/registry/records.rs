@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     ApplicationRecord, BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, EndpointRecord,
-    FileRecord, GrantRecord, NodeRecord, PastKey as PastKeyRecord, PoolRecord, RequestRecord,
-    SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord,
-    StatementState, TokenRecord, UserRecord,
+    FileRecord, FolderVersions, GrantRecord, LockOwner, NodeRecord, PastKey as PastKeyRecord,
+    PoolRecord, RequestRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
+    SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
 };
 pub(super) use libra_proto::types::POOL_LIMIT_LEVEL;
 use libra_proto::types::{BatchId, JobId};
@@ -79,6 +79,10 @@ pub(super) struct Records {
     /// Idempotency-Keys of removed statements and batches, by their end time.
     pub(super) past_keys: BTreeMap<PastSubmission, PastKey>,
     pub(super) cleanups: BTreeMap<JobId, CleanupRecord>,
+    /// The Spark processes that have asked for locks of tables, by their ids.
+    pub(super) lock_owners: BTreeMap<String, LockOwner>,
+    /// `None` below the feature level of locks.
+    pub(super) folder_versions: Option<FolderVersions>,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,
     /// The backup that is being restored, if there is one.

@@ -61,6 +61,8 @@ impl Registry {
             .chain(past_keys)
             .chain(cleanups)
             .chain(requests.map(|request| Entity::Request(Arc::unwrap_or_clone(request))))
+            .chain(records.lock_owners.into_values().map(Entity::LockOwner))
+            .chain(records.folder_versions.map(Entity::FolderVersions))
             .chain(staged)
             .map(|entity| SnapshotRecord {
                 entity: Some(entity),
@@ -241,6 +243,14 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
             insert(&mut records.grants, grant.text(), record, "grant")
         }
         Entity::User(user) => insert(&mut records.users, user.user.clone(), user, "user"),
+        Entity::LockOwner(owner) => {
+            let process = owner.process.clone();
+            insert(&mut records.lock_owners, process, owner, "locks of")
+        }
+        Entity::FolderVersions(versions) => {
+            records.folder_versions = Some(versions);
+            Ok(())
+        }
         Entity::Application(application) => {
             let id = application.id.clone();
             insert(&mut records.applications, id, application, "application")

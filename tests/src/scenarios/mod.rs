@@ -12,6 +12,7 @@ mod cluster;
 mod compare;
 mod connect;
 mod kill;
+mod lake;
 mod lost_servers;
 mod steps;
 pub mod writes;
@@ -40,6 +41,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<compare::Compare>("compare"),
     entry::<connect::Connect>("connect"),
     entry::<kill::Kill>("kill"),
+    entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),
     entry::<cluster::Prove>("prove"),
     entry::<writes::Writes>("writes"),

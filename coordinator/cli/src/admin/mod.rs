@@ -24,6 +24,7 @@ mod events;
 #[cfg(test)]
 mod every_call_tests;
 mod explain;
+mod locks;
 mod nodes;
 mod pools;
 mod rights;
@@ -140,6 +141,9 @@ enum AdminCommand {
     /// The Spark Connect endpoints: list, add, set, drain, undrain, remove.
     #[command(subcommand, arg_required_else_help = true)]
     Endpoints(endpoints::EndpointsCommand),
+    /// The locks of tables: list, release.
+    #[command(subcommand, arg_required_else_help = true)]
+    Locks(locks::LocksCommand),
     /// The settings of the cluster: list, set, reset.
     #[command(subcommand, arg_required_else_help = true)]
     Settings(settings::SettingsCommand),
@@ -170,8 +174,8 @@ enum AdminCommand {
     /// Checks every node of a running cluster, and explains each problem and what to do about it.
     ///
     /// It checks nodes, quorum, leader, replication lag, leases, disk space and sync times, clocks,
-    /// versions, Spark endpoints, the pool plugin, differing settings, and limits that are nearly
-    /// reached.
+    /// versions, Spark endpoints, the plug-in, the promises and locks of tables, differing settings, and
+    /// limits that are nearly reached.
     ///
     /// Exit codes: 0 no problems, 1 problems found, 2 the check failed.
     Doctor(DoctorArguments),
@@ -222,6 +226,7 @@ async fn dispatch(
         AdminCommand::Statements(command) => statements::statements(client, sink, command).await,
         AdminCommand::Pools(command) => pools::pools(client, sink, command).await,
         AdminCommand::Endpoints(command) => endpoints::endpoints(client, sink, command).await,
+        AdminCommand::Locks(command) => locks::locks(client, sink, command).await,
         AdminCommand::Settings(command) => settings::settings(client, sink, command).await,
         AdminCommand::Tokens(command) => tokens::tokens(client, sink, command).await,
         AdminCommand::Rights(command) => rights::rights(client, sink, command).await,

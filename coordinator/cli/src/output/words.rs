@@ -63,13 +63,13 @@ pub(crate) fn json_name(value: impl Serialize) -> String {
 /// `table a.b.c, in use by job-7`.
 pub(crate) fn waits_for(waiting_for: &WaitingFor) -> String {
     let reason = json_name(waiting_for.reason);
-    if let Some(message) = &waiting_for.message {
-        return format!("{reason}: {message}");
-    }
+    let message = waiting_for.message.as_ref().map(|it| format!(": {it}"));
+    let message = message.unwrap_or_default();
     let jobs = waiting_for.job_ids.join(", ");
     match &waiting_for.table {
-        Some(table) if jobs.is_empty() => format!("{reason} {table}"),
-        Some(table) => format!("{reason} {table}, in use by {jobs}"),
+        Some(table) if jobs.is_empty() => format!("{reason} {table}{message}"),
+        Some(table) => format!("{reason} {table}, in use by {jobs}{message}"),
+        None if !message.is_empty() => format!("{reason}{message}"),
         None if jobs.is_empty() => format!("{reason}, {} ahead", waiting_for.ahead),
         None => format!("{reason} with {jobs}"),
     }

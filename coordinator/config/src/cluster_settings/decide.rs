@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 
 use libra_proto::registry::{
     ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
-    command,
+    TableLocks, command,
 };
-use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL};
+use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, TABLE_LOCKS_LEVEL};
 
-use super::table::{DEFAULT_SESSION, MODE, SETTINGS, Setting, apply_settings, settings_of};
+use super::table::{
+    DEFAULT_SESSION, MODE, SETTINGS, Setting, TABLE_LOCKS, apply_settings, settings_of,
+};
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -45,12 +47,6 @@ impl RegistrySettings {
         config
     }
 
-    /// The recorded value of `session.default`, or the value for a new cluster.
-    fn default_session(&self, own: &Config) -> DefaultSession {
-        let recorded = self.settings.map(|settings| settings.default_session());
-        recorded.unwrap_or_else(|| own.usual_default_session())
-    }
-
     /// Returns the command that raises the feature level, if all nodes support a higher one.
     fn raise(&self) -> Option<command::Kind> {
         let level = self.level_of_nodes.min(FEATURE_LEVEL);
@@ -58,14 +54,14 @@ impl RegistrySettings {
         (self.level < level).then_some(raise)
     }
 
-    /// Returns the command that stores `chosen` in the registry, if this changes anything. `default_session` applies
-    /// unless `chosen` has a value for `session.default`.
+    /// Returns the command that stores `chosen` in the registry, if this changes anything. Some settings keep
+    /// their recorded value until somebody chooses one, or names them in `reset`.
     fn put(
         &self,
         own: &Config,
         chosen: ChosenSettings,
         mode: Mode,
-        default_session: DefaultSession,
+        reset: &[&str],
     ) -> Option<command::Kind> {
         let version = self.settings.map_or(0, |settings| settings.version);
         let mut settings = Settings {
@@ -73,11 +69,19 @@ impl RegistrySettings {
             mode: mode.into(),
             ..settings_of(&with_chosen(own, &chosen))
         };
+        let recorded = |name| self.settings.filter(|_| !reset.contains(&name));
         if self.level < DEFAULT_SESSION_LEVEL {
             // The registry does not store this setting yet. The comparison below must not find a difference.
             settings.set_default_session(DefaultSession::Unspecified);
         } else if !chosen.values.contains_key(DEFAULT_SESSION) {
-            settings.set_default_session(default_session);
+            let recorded = recorded(DEFAULT_SESSION).map(|it| it.default_session());
+            settings.set_default_session(recorded.unwrap_or(own.usual_default_session()));
+        }
+        if self.level < TABLE_LOCKS_LEVEL {
+            settings.set_table_locks(TableLocks::Unspecified);
+        } else if !chosen.values.contains_key(TABLE_LOCKS) {
+            let recorded = recorded(TABLE_LOCKS).map(|it| it.table_locks());
+            settings.set_table_locks(recorded.unwrap_or(TableLocks::Registry));
         }
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {
@@ -107,6 +111,7 @@ impl RegistrySettings {
             let value = read(own);
             let is_in_file = match *name {
                 DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
+                TABLE_LOCKS => own.table_locks != TableLocks::Unspecified,
                 _ => value != read(&usual),
             };
             if is_in_file {
@@ -151,7 +156,7 @@ pub fn next_startup_command(own: &Config, known: &RegistrySettings) -> Option<co
         Some(settings) if !is_alone(own) => settings.mode(),
         Some(_) | None => own.session.mode,
     };
-    known.put(own, known.seeded(own), mode, known.default_session(own))
+    known.put(own, known.seeded(own), mode, &[])
 }
 
 /// Returns the next command for these changes of settings. Call this again after each command, until it returns `None`.
@@ -226,12 +231,7 @@ pub fn next_change_command(
             return Err(mistakes);
         }
     }
-    let default_session = if values.contains_key(DEFAULT_SESSION) {
-        own.usual_default_session()
-    } else {
-        known.default_session(own)
-    };
-    Ok(known.put(own, chosen, mode, default_session))
+    Ok(known.put(own, chosen, mode, &Vec::from_iter(values.into_keys())))
 }
 
 fn mistake(name: &str, value: Option<&str>, allowed: impl Into<String>) -> InvalidSetting {

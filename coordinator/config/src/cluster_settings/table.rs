@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{DefaultSession, Mode, RightsMode, SchedulingMode, Settings};
+use libra_proto::registry::{
+    DefaultSession, Mode, RightsMode, SchedulingMode, Settings, TableLocks,
+};
 
 use crate::settings::{DEFAULT_SESSIONS, RIGHTS_MODES};
 use crate::{Config, Key, show_bytes};
@@ -24,6 +26,9 @@ pub(super) const MODE: &str = "session.mode";
 /// What the session name `default` means. Its default depends on whether users log in. So the registry records the value
 /// once, and keeps it until somebody chooses another one.
 pub(super) const DEFAULT_SESSION: &str = "session.default";
+
+/// Where Spark locks tables. An upgraded cluster keeps its files until somebody chooses the registry.
+pub(super) const TABLE_LOCKS: &str = "table-locks";
 
 pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
@@ -89,6 +94,14 @@ pub(super) const SETTINGS: &[Setting] = &[
         c.limits.statements_per_user.to_string()
     }),
     setting("rights", |c| rights(c.security.rights)),
+    Setting {
+        name: TABLE_LOCKS,
+        since: libra_proto::types::TABLE_LOCKS_LEVEL,
+        read: |c| match c.table_locks {
+            TableLocks::Unspecified | TableLocks::Registry => "registry".to_owned(),
+            TableLocks::Files => "files".to_owned(),
+        },
+    },
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),
@@ -157,6 +170,7 @@ pub fn settings_of(config: &Config) -> Settings {
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
         default_session: config.session.default.into(),
+        table_locks: config.table_locks.into(),
     }
 }
 
@@ -165,6 +179,10 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
     config.session.default = match settings.default_session() {
         DefaultSession::Unspecified => DefaultSession::Shared,
+        chosen => chosen,
+    };
+    config.table_locks = match settings.table_locks() {
+        TableLocks::Unspecified => TableLocks::Files,
         chosen => chosen,
     };
     config.scheduler.slots = settings.slots;
@@ -250,6 +268,7 @@ mod tests {
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
             DEFAULT_SESSION => "per-user",
+            TABLE_LOCKS => "files",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
             "limits.user-share" => "0.25",
@@ -267,7 +286,8 @@ mod tests {
             assert_eq!(
                 Some((setting.read)(&config).as_str()),
                 key.default
-                    .or((setting.name == DEFAULT_SESSION).then_some("shared")),
+                    .or((setting.name == DEFAULT_SESSION).then_some("shared"))
+                    .or((setting.name == TABLE_LOCKS).then_some("registry")),
                 "{}",
                 setting.name
             );

@@ -123,6 +123,9 @@ calls! {
         here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
         here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;
         here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse;
+        here reads Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
+        here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse;
+        here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse;
         here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse;
         here changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
         here reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;

@@ -460,6 +460,33 @@ impl AdminService {
         Ok(RemoveEndpointResponse {})
     }
 
+    pub(super) async fn list_promises(
+        &self,
+        caller: &Caller,
+        _: ListPromisesRequest,
+    ) -> Result<ListPromisesResponse, Failure> {
+        let promises = self.service.promises(caller).await?;
+        Ok(ListPromisesResponse { promises })
+    }
+
+    pub(super) async fn list_locks(
+        &self,
+        caller: &Caller,
+        _: ListLocksRequest,
+    ) -> Result<ListLocksResponse, Failure> {
+        let locks = self.service.locks(caller).await?;
+        Ok(ListLocksResponse { locks })
+    }
+
+    pub(super) async fn release_locks(
+        &self,
+        caller: &Caller,
+        request: ReleaseLocksRequest,
+    ) -> Result<ReleaseLocksResponse, Failure> {
+        let changed = self.service.release_locks(caller, &request.owner).await?;
+        Ok(ReleaseLocksResponse { changed })
+    }
+
     pub(super) async fn list_tokens(
         &self,
         caller: &Caller,

@@ -339,7 +339,7 @@ impl OperationStream {
             }
             let spark = upstream.client.session(&upstream.incarnation);
             let (state, error) = if is_cancelled {
-                end_of_cancelled(&spark, &record).await
+                end_of_cancelled(&spark, &record, error.as_ref()).await
             } else {
                 (state, error)
             };

@@ -10,6 +10,7 @@ use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use http::{HeaderMap, StatusCode, header};
 use libra_api::{BatchDriverReport, BatchDriverResponse, DriverReport, DriverResponse, LogLength};
+use libra_proto::types::{LockAnswer, LockReport};
 use libra_service::plugin::{self, JAR_PATH};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -27,6 +28,7 @@ const MIN_STORED_BYTES: usize = 1 << 20;
 pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/spark/batches/{id}", post(report_of_batch))
+        .route("/spark/batches/{id}/locks", post(locks_of_batch))
         .route("/spark/batches/{id}/log", put(log_of_batch))
         .route("/spark/batches/{id}/files/{name}", get(file_of_batch))
         .route("/spark/applications/{id}", post(report))
@@ -58,6 +60,18 @@ async fn report_of_batch(
     let service = api.service();
     let caller = service.caller(Instant::now());
     let handling = service.on_batch_report(&caller, id, secret(&headers), report);
+    Ok(Json(handling.await?))
+}
+
+async fn locks_of_batch(
+    State(api): State<Api>,
+    BatchPath(id): BatchPath,
+    headers: HeaderMap,
+    Json(report): Json<LockReport>,
+) -> Result<Json<LockAnswer>, Problem> {
+    let service = api.service();
+    let caller = service.caller(Instant::now());
+    let handling = service.on_batch_locks(&caller, id, secret(&headers), &report);
     Ok(Json(handling.await?))
 }
 

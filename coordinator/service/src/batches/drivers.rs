@@ -12,16 +12,17 @@ use libra_api::{
     StoredFile,
 };
 use libra_proto::registry::{
-    AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, RejectionCode, StatementError,
-    UpdateBatch, applied, command,
+    AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, LockOwner, RejectionCode,
+    StatementError, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
-use libra_proto::types::{BatchId, ErrorClass, NodeId};
+use libra_proto::types::{BatchId, ErrorClass, LOCKS_FEATURE, LockAnswer, LockReport, NodeId};
 use libra_raft::registry::{LIVY_LEVEL, Registry};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::rejection::refused;
+use crate::spark::plugin_state::lock_place;
 use crate::{BackgroundService, Caller, Service, ServiceError, batch_submit};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
@@ -32,8 +33,50 @@ const MAX_ERROR_BYTES: usize = 8 << 10;
 const MAX_TABLE_BYTES: usize = 64 << 10;
 /// If a signal ends a program, the exit code is this value plus the signal's number.
 const FIRST_SIGNAL_CODE: i32 = 128;
+/// The environment variable that tells a program how to take locks: place, URL path, secret and coordinators.
+const LOCKS_VARIABLE: &str = "SPARK_LIBRA_LOCKS";
+/// Maximum number of locks that one program holds or wants at once.
+const MAX_LOCKS: usize = 1_000;
 
 impl Service {
+    /// Commits the locks that the program of a batch reports. A program can outlive its driver, and so its batch.
+    ///
+    /// # Errors
+    /// When the secret is not that of the program, it has too many locks, or there is no leader.
+    pub async fn on_batch_locks(
+        &self,
+        caller: &Caller,
+        id: BatchId,
+        secret: &str,
+        report: &LockReport,
+    ) -> Result<LockAnswer, ServiceError> {
+        self.read_index(caller).await?;
+        // Hashes are compared, so that the time of the comparison tells nothing about the secret.
+        let has_secret = |it: &Arc<BatchRecord>| {
+            it.driver.is_some() && Sha256::digest(program_secret(it)) == Sha256::digest(secret)
+        };
+        if !self.view(|registry| registry.batch(id).is_some_and(has_secret)) {
+            return Err(ServiceError::unknown_batch(id).hidden());
+        }
+        if report.locks.len() > MAX_LOCKS {
+            let count = report.locks.len().to_string();
+            return Err(ServiceError::invalid(
+                "locks",
+                count,
+                format!("at most {MAX_LOCKS}"),
+            ));
+        }
+        let owner = LockOwner {
+            // With the prefix, a program cannot touch the locks of others.
+            process: format!("{id}/{}", report.process),
+            server: id.to_string(),
+            ..LockOwner::default()
+        };
+        let mut answer = self.sync_locks(caller, owner, report).await?;
+        answer.coordinators = self.rest_urls(self.leader_id());
+        Ok(answer)
+    }
+
     /// Handles a report of a batch's driver, and tells the driver what to do. The response to a running driver can take
     /// up to 2 s.
     ///
@@ -102,10 +145,12 @@ impl Service {
         secret_hash: Vec<u8>,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
+        let takes_locks = report.features.iter().any(|it| it == LOCKS_FEATURE);
         let admit = command::Kind::AdmitDriver(AdmitDriver {
             batch: id.0,
             process_id: report.driver.clone(),
             secret_hash: secret_hash.clone(),
+            takes_locks,
         });
         let batch = match self.try_propose(caller, admit).await? {
             Ok(applied::Result::Batch(batch)) => batch,
@@ -120,7 +165,18 @@ impl Service {
         self.note_time_of_report(id);
         let config = self.config();
         let launch = config.batch_launch().unwrap_or_default();
-        let submit = batch_submit(&config, &launch, &batch);
+        let mut submit = batch_submit(&config, &launch, &batch);
+        if let Some(place) = self.view(lock_place) {
+            if !place.has_files && !takes_locks {
+                return self.refuse_old_plugin(caller, id, report).await;
+            }
+            let (secret, urls) = (
+                program_secret(&batch),
+                self.rest_urls(self.leader_id()).join(","),
+            );
+            let value = format!("{place} /spark/batches/{id}/locks {secret} {urls}");
+            submit.environment.insert(LOCKS_VARIABLE.to_owned(), value);
+        }
         let files = batch.uploads.iter().map(|upload| BatchFile {
             name: upload.name.clone(),
             url: format!("/spark/batches/{id}/files/{}", url_segment(&upload.name)),
@@ -133,6 +189,24 @@ impl Service {
             }),
             ..self.response_to(&batch)
         })
+    }
+
+    async fn refuse_old_plugin(
+        &self,
+        caller: &Caller,
+        id: BatchId,
+        report: &BatchDriverReport,
+    ) -> Result<BatchDriverResponse, ServiceError> {
+        let message = "the program did not start: its plug-in locks tables only in files, where other writers do not \
+                       look. An operator can help: give drivers the plug-in of this release (spark.launch.jar, or the image)";
+        let end = EndBatch {
+            batch: id.0,
+            process_id: report.driver.clone(),
+            error: Some(ErrorClass::ProgramFailed.error(message)),
+            ..EndBatch::default()
+        };
+        self.propose(caller, command::Kind::EndBatch(end)).await?;
+        Ok(self.unwanted())
     }
 
     /// Records what the report says about the program's application. Also replaces nodes that no longer store the log.
@@ -333,6 +407,12 @@ fn secret_of(batch: &BatchRecord) -> &[u8] {
     launch.map_or(&[], |launch| launch.secret_hash.as_slice())
 }
 
+/// The secret with which a program takes locks. It must not get its driver's secret, which can end the batch.
+fn program_secret(batch: &BatchRecord) -> String {
+    let hash = Sha256::digest([b"locks", secret_of(batch)].concat());
+    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 fn has_driver(batch: &BatchRecord, process_id: &str, secret_hash: &[u8]) -> bool {
     let admitted = batch.driver.as_ref();
     admitted.is_some_and(|it| it.process_id == process_id) && secret_of(batch) == secret_hash
@@ -395,6 +475,7 @@ mod tests {
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),
+            features: Vec::new(),
         }
     }
 

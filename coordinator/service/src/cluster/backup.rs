@@ -236,7 +236,9 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::Staged(_)
             | Entity::SessionState(_)
             | Entity::File(_)
-            | Entity::Content(_),
+            | Entity::Content(_)
+            | Entity::LockOwner(_)
+            | Entity::FolderVersions(_),
         )
         | None => false,
     }

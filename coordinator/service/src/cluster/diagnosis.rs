@@ -13,7 +13,7 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
-use libra_proto::registry::DefaultSession;
+use libra_proto::registry::{DefaultSession, TableLocks};
 use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
@@ -237,7 +237,16 @@ fn unchosen_settings(registry: &Registry) -> Vec<String> {
     let is_unchosen = registry.has_shared_session()
         && registry.feature_level() >= DEFAULT_SESSION_LEVEL
         && registry.default_session() == DefaultSession::Unspecified;
-    Vec::from_iter(is_unchosen.then(|| "libra.session.default".to_owned()))
+    let locks = registry.registry_id().and(registry.settings());
+    let has_unchosen_locks = locks.is_some_and(|it| it.table_locks() == TableLocks::Unspecified);
+    let keys = [
+        (is_unchosen, "libra.session.default"),
+        (has_unchosen_locks, "libra.table-locks"),
+    ];
+    keys.iter()
+        .filter(|it| it.0)
+        .map(|it| it.1.to_owned())
+        .collect()
 }
 
 fn build() -> Build {

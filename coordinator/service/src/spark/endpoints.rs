@@ -167,6 +167,20 @@ impl Endpoints {
         })
     }
 
+    /// The applications of sessions that accept calls: the name of the endpoint, and the id of the application.
+    pub fn ready_applications(&self) -> Vec<(String, String)> {
+        self.0.raft.view(|registry| {
+            let ready = registry
+                .applications()
+                .filter(|it| it.state() == ApplicationState::Ready);
+            let named = |application: &ApplicationRecord| {
+                let session = registry.session(&application.session_id.parse().ok()?)?;
+                Some((session.endpoint.clone(), application.id.clone()))
+            };
+            ready.filter_map(named).collect()
+        })
+    }
+
     fn names_where(&self, matches: impl Fn(&EndpointRecord) -> bool) -> Vec<String> {
         let own = self.0.own.iter().map(|endpoint| endpoint.name());
         let mut names: Vec<String> = self.0.raft.view(|registry| {

@@ -2,6 +2,8 @@
 
 pub(crate) mod applications;
 pub(crate) mod endpoints;
+pub(crate) mod locks;
 pub(crate) mod names;
 pub(crate) mod operations;
 pub(crate) mod plugin_state;
+pub(crate) mod promises;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, Revision, StateSource,
+    GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, Revision,
+    StateSource,
 };
 use libra_proto::admin::SchedulingMode;
 use libra_proto::registry::{self, Grant, RightsMode};
@@ -42,7 +43,8 @@ impl StateSource for PluginState {
             .view(|registry| is_new(registry).then(|| state_of(registry)));
         if let Some(new) = new {
             last.seen = new.revision;
-            if (&new.pools, &new.rights) != (&last.state.pools, &last.state.rights) {
+            let old = &last.state;
+            if (&new.pools, &new.rights, &new.locks) != (&old.pools, &old.rights, &old.locks) {
                 last.state = Arc::new(new);
             }
         }
@@ -53,6 +55,13 @@ impl StateSource for PluginState {
 fn revision_of(registry: &Registry) -> Revision {
     let (clock_ms, index) = registry.settings_changed_at();
     Revision { clock_ms, index }
+}
+
+pub(crate) fn lock_place(registry: &Registry) -> Option<LockPlace> {
+    Some(LockPlace {
+        registry_id: registry.registry_id()?.to_owned(),
+        has_files: registry.has_lock_files(),
+    })
 }
 
 fn state_of(registry: &Registry) -> PushedState {
@@ -82,6 +91,7 @@ fn state_of(registry: &Registry) -> PushedState {
     });
     PushedState {
         revision: revision_of(registry),
+        locks: lock_place(registry),
         pools: pools.collect(),
         rights: PushedRights {
             mode: match mode {

@@ -10,6 +10,7 @@ use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
 use crate::Service;
+use crate::spark::locks::describe_wait;
 
 impl Service {
     /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
@@ -73,7 +74,7 @@ impl Service {
             ahead: wait.operations.len() as u64,
             table: wait.table.clone(),
             job_ids: jobs.iter().map(JobId::to_string).collect(),
-            ..WaitingFor::default()
+            message: describe_wait(registry, &statement.operation_id),
         })
     }
 

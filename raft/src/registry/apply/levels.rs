@@ -44,6 +44,7 @@ impl Step<'_> {
             return refused(self.registry.known_level);
         }
         self.registry.records.feature_level = level;
+        self.begin_locks();
         self.settings_changed();
         self.emit(event::Kind::FeatureLevelRaised(FeatureLevelRaised {
             level,

@@ -14,6 +14,7 @@ mod files;
 mod grants;
 mod levels;
 mod limits;
+mod locks;
 mod moves;
 mod nodes;
 mod pools;
@@ -239,11 +240,12 @@ impl Step<'_> {
             Kind::PutFile(command) => self.put_file(command),
             Kind::PutCopies(command) => self.put_copies(command),
             Kind::RemoveFiles(command) => self.remove_files(command),
+            Kind::SyncLocks(command) => self.sync_locks(command),
+            Kind::FreeLocks(command) => self.free_locks(command),
         }
     }
 
     /// Refuses a command that older builds do not know, while the registry's feature level is below `wanted`.
-    #[expect(dead_code, reason = "the newest feature level has no new command yet")]
     fn check_level(&self, wanted: u32) -> Result<(), Rejection> {
         let level = self.registry.feature_level();
         if level >= wanted {

@@ -1,7 +1,9 @@
 //! Changes the settings of the cluster.
 
 use libra_proto::events::{SettingsChanged, event};
-use libra_proto::registry::{DefaultSession, Mode, PutSettings, RejectionCode, Settings, applied};
+use libra_proto::registry::{
+    DefaultSession, Mode, PutSettings, RejectionCode, Settings, TableLocks, applied,
+};
 
 use super::{Outcome, Step, malformed};
 use crate::registry::error::over_limit;
@@ -36,6 +38,9 @@ impl Step<'_> {
         if self.registry.feature_level() < DEFAULT_SESSION_LEVEL {
             // Older builds do not store this setting.
             settings.set_default_session(DefaultSession::Unspecified);
+        }
+        if self.registry.registry_id().is_none() {
+            settings.set_table_locks(TableLocks::Unspecified);
         }
         self.registry.records.settings = Some(settings);
         if let Some(chosen) = &command.chosen {

@@ -191,6 +191,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         running_batches: 0,
         uploaded_bytes: 0,
         default_session: 0,
+        table_locks: 0,
     }
 }
 

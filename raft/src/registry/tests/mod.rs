@@ -18,6 +18,7 @@ mod grants;
 mod handover;
 mod levels;
 mod limits;
+mod locks;
 mod moves;
 mod nodes;
 mod nodes_bench;

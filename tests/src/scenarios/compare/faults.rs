@@ -65,7 +65,7 @@ pub(super) async fn find_each(seed: u64, report: &mut Report) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let jar = folder.path().join("libra-spark.jar");
     build_with_faults(folder.path(), &jar)?;
-    let mut servers = Servers::start(false, Some(&jar)).await?;
+    let mut servers = Servers::start(false, Some(&jar), false).await?;
     for fault in &FAULTS {
         let (counted, count, _) = fault.found_by.size();
         let arguments = format!("--seed {seed} --count {count} --first-difference");

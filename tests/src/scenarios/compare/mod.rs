@@ -27,8 +27,8 @@ use tempfile::TempDir;
 
 use super::{Options, Scenario};
 use crate::harness::{
-    GroupProcess, Libra, Metastore, SparkBuilder, SparkServer, libra_binary, pyspark,
-    tokens_of_users,
+    GroupProcess, Lake, Libra, Metastore, ObjectStore, SparkBuilder, SparkServer, libra_binary,
+    pyspark, tokens_of_users,
 };
 use crate::report::Report;
 
@@ -53,6 +53,9 @@ pub(super) struct Compare {
     /// Puts three faults of earlier releases back into the plug-in. The run passes if each is found.
     #[arg(long, conflicts_with = "only")]
     with_old_faults: bool,
+    /// Keeps the tables on s3a, and draws Delta and Iceberg too. Needs what `tests/lake.sh` installs.
+    #[arg(long, conflicts_with = "with_old_faults")]
+    lake: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -96,7 +99,7 @@ impl Scenario for Compare {
         // Each seed has one value of `allWritersUsePlugin`. A full run takes the next seed too, and so has both.
         let seeds = options.seed..options.seed + options.pick(1, 2);
         for seed in seeds {
-            let mut servers = Servers::start(seed.is_multiple_of(2), None).await?;
+            let mut servers = Servers::start(seed.is_multiple_of(2), None, self.lake).await?;
             for &check in &checks {
                 let mut arguments = format!("--seed {seed} --sequence {}", self.sequence);
                 arguments += &format!(" --count {}", count(check).div_ceil(2));
@@ -129,23 +132,41 @@ impl Scenario for Compare {
 
 /// Two Spark servers with the plug-in and one without it. All have the same metastore.
 struct Servers {
-    /// One in front of each server with the plug-in. Dropped first: coordinators must end before Spark.
+    /// In front of the servers with the plug-in. Dropped first: coordinators must end before Spark.
     nodes: Vec<Libra>,
     with_plugin: [SparkServer; 2],
     plain: SparkServer,
-    _metastore: Metastore,
+    catalog: Catalog,
     all_writers_use_plugin: bool,
     folder: TempDir,
 }
 
+enum Catalog {
+    Local(Box<Metastore>),
+    Lake(Box<Lake>),
+}
+
 impl Servers {
     /// `jar` replaces the plug-in of the source tree.
-    async fn start(all_writers_use_plugin: bool, jar: Option<&Path>) -> Result<Self> {
-        let metastore = Metastore::start().await?;
+    async fn start(
+        all_writers_use_plugin: bool,
+        jar: Option<&Path>,
+        on_lake: bool,
+    ) -> Result<Self> {
+        let catalog = if on_lake {
+            Catalog::Lake(Lake::start().await?.into())
+        } else {
+            Catalog::Local(Metastore::start().await?.into())
+        };
         let server = || -> SparkBuilder {
-            metastore
+            let server = match &catalog {
+                Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),
+                Catalog::Lake(lake) => lake.spark(),
+            };
+            server
                 // A task that fails gets a second attempt.
-                .spark(SparkServer::builder().master("local[4,2]").runs_python())
+                .master("local[4,2]")
+                .runs_python()
                 .conf("spark.driver.memory", "1500m")
                 .conf("spark.sql.shuffle.partitions", "4")
                 // Each statement is new and has few rows, so compiling it takes longer than running it.
@@ -164,6 +185,7 @@ impl Servers {
         };
         let plain = server()
             .without_plugin()
+            .conf("spark.sql.catalog.ice.cache-enabled", "false")
             .conf("spark.sql.filesourceTableRelationCacheSize", "0")
             .conf("spark.sql.hive.filesourcePartitionFileCacheSize", "0");
         let (first, second, plain) = try_join3(with_plugin(), with_plugin(), plain.start()).await?;
@@ -171,7 +193,7 @@ impl Servers {
             nodes: Vec::new(),
             with_plugin: [first, second],
             plain,
-            _metastore: metastore,
+            catalog,
             all_writers_use_plugin,
             folder: tempfile::tempdir()?,
         })
@@ -179,7 +201,7 @@ impl Servers {
 
     /// Runs a check behind new coordinators, because checks change their settings.
     async fn run(&mut self, check: Check, arguments: &str) -> Result<Outcome> {
-        let setup = self.restart_coordinators().await?;
+        let setup = self.restart_coordinators(check).await?;
         if check == Check::Moves {
             // The first coordinator gets both servers.
             self.nodes.truncate(1);
@@ -200,25 +222,40 @@ impl Servers {
     }
 
     /// Returns the file that tells `main.py` where all processes are.
-    async fn restart_coordinators(&mut self) -> Result<PathBuf> {
+    async fn restart_coordinators(&mut self, check: Check) -> Result<PathBuf> {
         self.nodes.clear();
         let mut nodes = Vec::new();
-        for spark in &self.with_plugin {
-            let node = Libra::on(&spark.endpoint())
+        let endpoints = self.with_plugin.each_ref().map(SparkServer::endpoint);
+        // Servers that share tables must be in one cluster.
+        let remotes = match check {
+            Check::Pairs | Check::Reads => vec![endpoints.join(",")],
+            Check::Writes | Check::Rights | Check::Moves => endpoints.into(),
+        };
+        for remote in remotes {
+            let node = Libra::on(&remote)
                 .set("libra.security.authentication", "token")
                 .set("libra.security.roles.admin.users", "admins")
                 .set("libra.bootstrap-token", ADMIN_TOKEN);
             let node = node.start().await?;
             let tokens: Value = tokens_of_users(&node, ADMIN_TOKEN).await?.parse()?;
             nodes.push(json!({
-                "spark": spark.endpoint(),
+                "spark": remote,
                 "connect": format!("127.0.0.1:{}", node.connect()),
                 "grpc": format!("127.0.0.1:{}", node.grpc()),
                 "tokens": tokens,
             }));
             self.nodes.push(node);
         }
+        let store = match &self.catalog {
+            Catalog::Local(_) => None,
+            Catalog::Lake(lake) => Some(json!({
+                "endpoint_override": lake.store.proxy.url(),
+                "access_key": ObjectStore::ACCESS_KEY,
+                "secret_key": ObjectStore::SECRET_KEY,
+            })),
+        };
         let setup = json!({
+            "store": store,
             "folder": self.folder.path(),
             "sparkHome": std::env::var("SPARK_HOME")?,
             "allWritersUsePlugin": self.all_writers_use_plugin,

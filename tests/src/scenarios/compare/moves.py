@@ -157,7 +157,8 @@ class Moves:
         def change():
             return Step(sql(dice.choice(CHANGES) % {"n": session.number()}, "other"), "change")
 
-        steps = [Step(sql(text, "other"), "change") for text in [*TABLES, CHANGES[3] % {"n": 1}]]
+        tables = [it.replace("parquet", "delta") for it in TABLES] if self.setup.store and dice.random() < 0.5 else TABLES
+        steps = [Step(sql(text, "other"), "change") for text in [*tables, CHANGES[3] % {"n": 1}]]
         for moves in range(dice.randint(2, 5)):
             steps += [change() if dice.random() < 0.15 else session.step() for _ in range(dice.randint(2, 4 if moves else 9))]
             steps += [MOVE, *[change() for _ in range(dice.random() < 0.2)], *session.reads()]

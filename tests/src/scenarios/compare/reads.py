@@ -2,7 +2,7 @@
 
 import re
 
-from statements import Statements
+from formats import draw_statements
 from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
 
 USERS = ["alice", "bob"]
@@ -18,7 +18,7 @@ class Reads:
         self.SETTING += f" allWritersUsePlugin is {str(setup.all_writers_use_plugin).lower()}."
 
     def draw(self, dice):
-        statements = Statements(dice, may_run_code=False)
+        statements = draw_statements(self.setup, dice, may_run_code=False)
         statements.table_names, statements.folder_names = statements.table_names[:2], statements.folder_names[:2]
         steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "setting") for it in [*USERS, "program"]]
         for key in ["hive.convertMetastoreParquet", "hive.convertMetastoreOrc", "hive.manageFilesourcePartitions"]:
@@ -54,7 +54,7 @@ class Reads:
     def draw_memory(self, dice, statements, sources):
         """A step after which a session or a server remembers something about a table."""
         user, table, sql = statements.user, statements.table(), statements.sql
-        files = dice.choice([it for it in [table, *statements.folders.values()] if not it.is_hive] or [None])
+        files = dice.choice([it for it in [table, *statements.folders.values()] if it.has_path] or [None])
         rows = f'{user}.table("{table.name}")' + dice.choice(["", '.filter("id > 1")', '.groupBy("v").count()'])
         if files and dice.random() < 0.3:
             rows = f'{user}.read.format("{files.format}").schema("id BIGINT, v STRING").load({literal(files.location)})'
@@ -77,7 +77,7 @@ class Reads:
     def compare(self, steps, counts):
         setup = self.setup
         with Schema(setup) as schema:
-            alice, bob = schema.session(setup.first.url("alice")), schema.session(setup.second.url("bob"))
+            alice, bob = schema.session_on(setup.first, "alice"), schema.session_on(setup.second, "bob")
             program = schema.session(setup.plain)
             try:
                 return self.play(schema, steps, schema.names(alice=alice, bob=bob, program=program), counts)
@@ -130,4 +130,4 @@ def layout(schema, names):
     """The columns, formats and folders of all tables, and the partition columns of all folders."""
     tables = schema.run("""program.sql("SHOW TABLE EXTENDED LIKE '*'").filter("NOT isTemporary").collect()""", names)
     tables = [re.sub(r"(Statistics|Table Properties): .*?\\n", "", it) for it in tables if "Type: VIEW" not in it]
-    return tables, {re.sub("=[^/]*", "", name) for name in schema.files() if name.endswith("/") and "/_libra/" not in name}
+    return tables, {re.sub("=[^/]*|[^/]*$", "", name) for name in schema.files()}

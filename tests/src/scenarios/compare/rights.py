@@ -1,7 +1,7 @@
 """Rights: the oracle is Libra with rights off. The owner of a schema can do the same, and a stranger none of it."""
 
+from formats import draw_statements
 from settings import Settings
-from statements import Statements
 from steps import Difference, Failure, Schema, Step, at_once, count_known, literal
 from writes import CATALOG, PLACES, Seen, draw_writes, first_difference, play, user_files
 
@@ -77,10 +77,10 @@ class Rights:
     def __init__(self, setup):
         self.setup, self.settings = setup, Settings(setup)
         setup.first.admin("settings", "set", "rights", "on")
-        setup.first.admin("rights", "grant", "PATH", f"file:{setup.folder}/folders", "--to", "alice")
+        setup.first.admin("rights", "grant", "PATH", setup.url_of(f"{setup.folder}/folders"), "--to", "alice")
 
     def draw(self, dice):
-        statements = Statements(dice, may_run_code=False)
+        statements = draw_statements(self.setup, dice, may_run_code=False)
         followers = []
 
         def uses():
@@ -88,7 +88,9 @@ class Rights:
                 return []
             table = {"t": statements.table().name}
             if dice.random() < 0.25:
-                return [Step(dice.choice(CALLS) % table, "read")]
+                # The files of a table format have random names.
+                calls = [it for it in CALLS if "inputFiles" not in it or not statements.is_format]
+                return [Step(dice.choice(calls) % table, "read")]
             text = dice.choice(followers if followers and dice.random() < 0.5 else USES)
             followers.extend(it for key, texts in FOLLOWERS.items() if key in text and "CREATE OR" in text for it in texts)
             return [Step(f"spark.sql({literal(text % table)}).collect()", "read")]
@@ -123,8 +125,10 @@ class Rights:
         node = self.setup.first
         with Schema(self.setup) as schema:
             node.admin("rights", "grant", "OWN", "SCHEMA", schema.name, "--to", "alice")
+            if self.setup.store:
+                node.admin("rights", "grant", "OWN", "SCHEMA", f"ice.{schema.name}", "--to", "alice")
             if needs_path:
-                node.admin("rights", "grant", "PATH", f"file:{schema.tables}", "--to", "alice")
+                node.admin("rights", "grant", "PATH", self.setup.url_of(schema.tables), "--to", "alice")
             owner, stranger = (schema.names(spark=schema.session(node.url(user))) for user in ("alice", "bob"))
             seen, tries = [], []
             for step in steps:

@@ -38,9 +38,20 @@ class Table:
     def is_hive(self):
         return self.format in HIVE_FORMATS
 
+    @property
+    def lists_partitions(self):
+        return bool(self.partitions) and (self.has_path or self.is_hive)
+
+    @property
+    def has_path(self):
+        """Whether its files can be read by their path."""
+        return self.format in FORMATS
+
 
 class Statements:
     """One sequence. `user` is the name of the session in the steps that are drawn next."""
+
+    is_format = False
 
     def __init__(self, dice, *, may_fail=True, may_read=True, may_run_code=True):
         self.dice = dice
@@ -89,7 +100,7 @@ class Statements:
         """A query with these columns. Its rows come in the same order each time, so that files have the same size."""
         if self.may_read and self.tables and self.chance(0.12):
             table = self.table()
-            by_path = not table.is_hive and table.format != "csv" and self.chance(0.3)
+            by_path = table.has_path and table.format != "csv" and self.chance(0.3)
             source = f"{table.format}.`{table.location}`" if by_path else table.name
             source = f"(SELECT id + 1000 AS id FROM {source} ORDER BY id LIMIT 8)"
         else:

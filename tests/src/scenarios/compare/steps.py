@@ -12,6 +12,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pyarrow.fs
 from pyspark.errors import PySparkException
 from pyspark.sql.connect import functions
 from pyspark.sql.connect.session import SparkSession
@@ -28,6 +29,10 @@ class Step:
     code: str
     # What the step does, such as `write`, `read` or `setting`. Each check has its own kinds.
     kind: str
+
+    def __post_init__(self):
+        # The name of an Iceberg table has the schema in it, which is filled in when the step runs.
+        object.__setattr__(self, "code", self.code.replace('("ice.{schema}', '(f"ice.{schema}'))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -82,14 +87,20 @@ class Setup:
 
     def __init__(self, file):
         setup = json.loads(Path(file).read_text())
-        self.folder = Path(setup["folder"])
+        # Without an object store there are no table formats either.
+        self.store = setup["store"] and pyarrow.fs.S3FileSystem(region="us-east-1", **setup["store"])
+        self.folder = "s3a://lake" if self.store else setup["folder"]
         self.jars = Path(setup["sparkHome"]) / "jars"
         self.all_writers_use_plugin = setup["allWritersUsePlugin"]
         # The endpoint of the Spark server without the plug-in.
         self.plain = setup["plain"]
-        # Two Spark servers with the plug-in, each with a coordinator.
-        self.first, self.second = (Node(setup["libra"], **node) for node in setup["nodes"])
+        # Two Spark servers with the plug-in. Each has a coordinator, or they share one.
+        nodes = [Node(setup["libra"], **node) for node in setup["nodes"]]
+        self.first, self.second = (dataclasses.replace(it, spark=spark) for it in nodes for spark in it.spark.split(","))
         self.admin = connect(self.plain)
+
+    def url_of(self, folder):
+        return folder if self.store else f"file:{folder}"
 
 
 @dataclasses.dataclass
@@ -127,9 +138,13 @@ class Schema:
 
     def __init__(self, setup):
         self.name = f"s{uuid.uuid4().hex[:12]}"
-        self.tables = setup.folder / "schemas" / self.name
-        self.folder = setup.folder / "folders" / self.name
-        self.folder.mkdir(parents=True)
+        self.tables = f"{setup.folder}/schemas/{self.name}"
+        self.folder = f"{setup.folder}/folders/{self.name}"
+        self.storage = setup.store or pyarrow.fs.LocalFileSystem()
+        if setup.store:
+            setup.admin.sql(f"CREATE NAMESPACE ice.{self.name}")
+        else:
+            Path(self.folder).mkdir(parents=True)
         self.sessions = []
         setup.admin.sql(f"CREATE SCHEMA {self.name} LOCATION '{self.tables}'")
 
@@ -145,6 +160,14 @@ class Schema:
         self.sessions.append(connect(url))
         self.sessions[-1].catalog.setCurrentDatabase(self.name)
         return self.sessions[-1]
+
+    def session_on(self, node, user):
+        """A new session on the Spark server of this node. Libra gives each new session to the emptiest server."""
+        for _ in range(100):
+            session = self.session(node.url(user))
+            if node.spark.endswith(session.conf.get("spark.connect.grpc.binding.port")):
+                return session
+        raise AssertionError(f"no session gets to {node.spark}")
 
     def names(self, **sessions):
         """The names that steps can use."""
@@ -167,12 +190,16 @@ class Schema:
         return self.VOLATILE.sub("*", text.replace(self.name, "SCHEMA"))
 
     def files(self):
-        """All files with their sizes, and all folders."""
+        """All files with their sizes, and all folders. An object store has no folders."""
         found = []
         for root in (self.tables, self.folder):
-            for path in root.rglob("*"):
-                name = self.neutral(str(path.relative_to(root.parent.parent)))
+            below = pyarrow.fs.FileSelector(root.removeprefix("s3a://"), recursive=True, allow_not_found=True)
+            for entry in self.storage.get_file_info(below):
+                name = self.neutral(entry.path.removeprefix(below.base_dir.rsplit("/", 2)[0] + "/"))
                 # Markers and summaries can contain times and paths.
-                size = "" if re.match(r"\.?_", path.name) else f" {path.stat().st_size}"
-                found.append(name + ("/" if path.is_dir() else size))
+                size = "" if re.match(r"\.?_", entry.base_name) else f" {entry.size}"
+                if entry.is_file:
+                    found.append(name + size)
+                elif not root.startswith("s3a:"):
+                    found.append(name + "/")
         return sorted(found)

@@ -3,6 +3,7 @@
 import dataclasses
 import re
 
+from formats import draw_statements
 from settings import Settings
 from statements import Statements
 from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
@@ -32,7 +33,7 @@ def draw_settings(dice, settings, user="spark"):
 def look_at(table):
     """Steps that read the rows and the partitions of a table."""
     steps = [Step(f'spark.table("{table.name}").collect()', "read")]
-    return steps + [Step(f'spark.sql("SHOW PARTITIONS {table.name}").collect()', "read")] * bool(table.partitions)
+    return steps + [Step(f'spark.sql("SHOW PARTITIONS {table.name}").collect()', "read")] * table.lists_partitions
 
 
 def look_at_all(statements):
@@ -54,8 +55,8 @@ def draw_writes(dice, settings, statements, length, between=lambda: []):
 
 
 def user_files(schema):
-    """The files, without those that are known to differ."""
-    return [name for name in schema.files() if not re.search("/(_libra|_temporary)/", name)]
+    """The files, without those that are known to differ. Delta's have times, users and random names in them."""
+    return [name for name in schema.files() if not re.search("/(_temporary|delta[12])/", name)]
 
 
 def play(schema, steps, names):
@@ -113,7 +114,7 @@ class Writes:
         self.setup, self.settings = setup, Settings(setup)
 
     def draw(self, dice):
-        return draw_writes(dice, self.settings, Statements(dice), dice.randint(8, 20))
+        return draw_writes(dice, self.settings, draw_statements(self.setup, dice), dice.randint(8, 20))
 
     def compare(self, steps, counts):
         def run(url):
@@ -150,19 +151,20 @@ class Pairs(Writes):
         if len(pair) < 2:
             return None
         counts[self.COUNTED] += 1
-        urls = [self.setup.first.url("alice"), self.setup.second.url("bob")]
-        found, wanted = at_once(lambda: self.run(steps, urls, None), lambda: self.run(steps, [self.setup.plain] * 2, pair))
-        if found == wanted or found == self.run(steps, [self.setup.plain] * 2, pair[::-1]):
+        found, wanted = at_once(lambda: self.run(steps, None), lambda: self.run(steps, pair))
+        if found == wanted or found == self.run(steps, pair[::-1]):
             return None
         succeeded = [step for step in pair if f"{step.code}: success" in found]
-        if len(succeeded) == 1 and found == self.run(steps, [self.setup.plain] * 2, succeeded):
+        if len(succeeded) == 1 and found == self.run(steps, succeeded):
             return count_known(counts, "A write can fail if another statement changes its table")
         return differing(len(steps) - 1, "the result of neither order", **{"in the first order": wanted, "Libra": found})
 
-    def run(self, steps, urls, order):
-        """Runs the pair in this order, or at once. Returns which of the two have succeeded, the rows and the files."""
+    def run(self, steps, order):
+        """Runs the pair on plain Spark in this order, or at once through Libra. Returns successes, rows and files."""
         with Schema(self.setup) as schema:
-            names = schema.names(spark=schema.session(urls[0]), other=schema.session(urls[1]))
+            users = [(self.setup.first, "alice"), (self.setup.second, "bob")]
+            spark, other = (schema.session(self.setup.plain) if order else schema.session_on(*it) for it in users)
+            names = schema.names(spark=spark, other=other)
             play(schema, [step for step in steps if step.kind in ("setting", "write")], names)
             if order is None:
                 order = [step for step in steps if step.kind == "at once"]

@@ -1,5 +1,5 @@
 //! The places where users read and write: Spark servers, and an application of a session. All have the same tables, and
-//! each is behind coordinators of its own.
+//! each is behind coordinators of its own. Clusters that share tables need `table-locks: files`.
 
 use std::time::Duration;
 
@@ -109,6 +109,7 @@ async fn start_cluster(builder: ClusterBuilder, nodes: u64) -> Result<Cluster> {
     let builder = (1..=nodes).fold(builder, |builder, id| {
         builder.process_options(id, options.clone())
     });
+    let builder = builder.set("libra.table-locks", "files");
     // Patient timings, because Spark and the clients share the processors.
     builder.nodes(nodes).profile(Profile::Patient).start().await
 }

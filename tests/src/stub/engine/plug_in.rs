@@ -21,6 +21,13 @@ impl Engine {
         self.advance(now);
         match request {
             _ if !self.settings.plug_in => Vec::new(),
+            ConfRequest::GetOption(keys) if keys.is_empty() => {
+                // The stub has no tables, so it never reports a lock.
+                let hello =
+                    json!({"protocol": 1, "sparkVersion": "stub", "features": ["table-locks"]});
+                let (key, value) = (String::new(), Some(hello.to_string()));
+                vec![ConfPair { key, value }]
+            }
             ConfRequest::GetOption(keys) => {
                 let pair = |key: &String| ConfPair {
                     key: key.clone(),
@@ -44,7 +51,7 @@ impl Engine {
                         .into_iter()
                         .collect();
                 }
-                for pushed in pairs {
+                for pushed in pairs.iter().filter(|pair| pair.key == "libra.state") {
                     let state = pushed.value.as_deref().unwrap_or_default();
                     let state: Value = serde_json::from_str(state).unwrap_or_default();
                     if self.is_behind(state["revision"].as_str().unwrap_or_default()) {

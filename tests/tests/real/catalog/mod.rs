@@ -5,13 +5,16 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Api, Marker, SparkBuilder, State, Submit, run_users, until};
+use libra_tests::harness::{
+    Api, Libra, Marker, SparkBuilder, SparkServer, State, Submit, run_users, until,
+};
 use libra_tests::scenarios::writes::{Places, Setup, Size, run};
 use tempfile::TempDir;
 
 const TIME_LIMIT: Duration = Duration::from_secs(90);
 /// Time limit until tables work again after their metastore is back.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+const USUAL_CASES: &str = "as_in_plain_spark,with_the_plug_in";
 const TWO_SERVERS: Setup = Setup {
     spark_servers: 2,
     coordinators: 1,
@@ -23,8 +26,15 @@ const TWO_SERVERS: Setup = Setup {
 async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
     let classes = compile_file_system()?;
     let mut places = Places::start_with(TWO_SERVERS, |it| on_file_system(it, &classes)).await?;
-    run(&places, Size::SHORT).await.passed()?;
-    run_cases(&places, "all").await?;
+    let waiting = run_cases(&places, "mostly_waiting,with_lock_files");
+    let (report, waited) = tokio::join!(run(&places, Size::SHORT), waiting);
+    report.passed().and(waited)?;
+    // Now one cluster has both servers, and so needs no lock files.
+    let both = Vec::from_iter(places.servers.iter().map(SparkServer::endpoint));
+    let node = Libra::on(&both.join(",")).start().await?;
+    let connect = format!("127.0.0.1:{}", node.connect());
+    run_users("real/catalog/tables.py", &node, &[&connect, USUAL_CASES]).await?;
+    drop(node);
     tables_work_again_when_the_metastore_is_back(&mut places).await?;
     a_table_is_created_after_spark_died_while_creating_it(&mut places).await
 }
@@ -34,7 +44,11 @@ async fn long_real_tables_are_right_if_not_all_writers_use_the_plug_in() -> Resu
     let classes = compile_file_system()?;
     let configure =
         |it| on_file_system(it, &classes).conf("spark.libra.allWritersUsePlugin", "false");
-    run_cases(&Places::start_with(TWO_SERVERS, configure).await?, "all").await
+    run_cases(
+        &Places::start_with(TWO_SERVERS, configure).await?,
+        USUAL_CASES,
+    )
+    .await
 }
 
 /// Shows that the cases of one writer expect what plain Spark does.

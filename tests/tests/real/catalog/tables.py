@@ -1,9 +1,10 @@
 """Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT OTHER_CONNECT GROUP`.
 
-Ana works on the first server, Ben on the other one. GROUP is `all`, `as_in_plain_spark`, or the name of one case. All
-cases run, and each failure is printed. The servers need the classes of `SlowFileSystem.java`.
+Ana works on the first server, Ben on the other one. GROUP has names of groups or cases, with commas. All
+these run, and each failure is printed. The servers need the classes of `SlowFileSystem.java`.
 """
 
+import contextlib
 import functools
 import logging
 import shutil
@@ -29,11 +30,26 @@ FAILING = "SELECT bigint(raise_error('no')) AS id FROM range(1)"
 # PySpark prints the server's stack trace of each error.
 logging.disable()
 
-CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": []}
+CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": [], "with_lock_files": []}
 
 
 def case(group):
     return lambda function: CASES[group].append(function)
+
+
+def server_of(session):
+    return session.conf.get("spark.connect.grpc.binding.port")
+
+
+def open_session(user, fits):
+    """Opens sessions until one fits. Libra gives each to the server with the least load."""
+    with contextlib.ExitStack() as unwanted:
+        for _ in range(200):
+            session = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id={user}").create()
+            if fits(session):
+                return session
+            unwanted.callback(session.stop)
+    raise AssertionError(f"{user} gets no session on the right server")
 
 
 class Users:
@@ -41,7 +57,7 @@ class Users:
 
     def __init__(self):
         self.ana = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id=ana").create()
-        self.ben = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id=ben").create()
+        self.ben = open_session("ben", lambda it: GROUP == "as_in_plain_spark" or server_of(it) != server_of(self.ana))
         self.table = f"t_{uuid.uuid4().hex[:12]}"
         self.folder = Path(tempfile.mkdtemp())
 
@@ -292,7 +308,7 @@ def cached_rows_stay_until_another_program_changes_the_files(it):
     frame = ben.read.parquet(str(it.folder)).selectExpr("id", "reflect('java.util.UUID', 'randomUUID') AS text").cache()
     equal(sorted(frame.collect()), sorted(frame.collect()), "a cached frame, read twice")
     add_file(it.folder, 3, 4, name="new.parquet")
-    neighbour = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id=eve").create()
+    neighbour = open_session("eve", lambda it: server_of(it) == server_of(ben))
     equal((len(ids(neighbour, table)), frame.count()), (4, 4), "after a file was added")
     (it.folder / "new.parquet").unlink()
     equal((ids(neighbour, table), frame.count()), ([1, 2], 2), "after a file was deleted")
@@ -419,7 +435,7 @@ def two_writers_of_a_new_table_both_append_or_both_replace(it):
         assert ids(it.ana, it.table) in allowed, f"mode {mode}: {ids(it.ana, it.table)}"
 
 
-@case("with_the_plug_in")
+@case("with_lock_files")
 def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
@@ -568,7 +584,7 @@ def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
     equal(at_once(*(ben_waits(*writer) for writer in slow_writers(it))), [None] * 3, "the errors")
 
 
-@case("mostly_waiting")
+@case("with_lock_files")
 def a_commit_stops_when_it_has_lost_its_lock(it):
     for folder, overwrite in slow_writers(it):
         # For the table it is the lock of the statement, otherwise that of the commit.
@@ -598,10 +614,10 @@ def run(function):
 
 
 def chosen(group):
-    return [function for function in CASES[group] if GROUP in ("all", group, function.__name__)]
+    return [function for function in CASES[group] if {group, function.__name__} & {*GROUP.split(",")}]
 
 
 with ThreadPoolExecutor() as background:
-    waiting = background.map(run, chosen("mostly_waiting"))
+    waiting = background.map(run, chosen("mostly_waiting") + chosen("with_lock_files"))
     passed = [run(function) for function in chosen("as_in_plain_spark") + chosen("with_the_plug_in")] + list(waiting)
 sys.exit(0 if passed and all(passed) else 1)

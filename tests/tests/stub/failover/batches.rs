@@ -160,7 +160,7 @@ async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Re
     replace_leader(&mut cluster).await?;
 
     // The new leader may launch another driver. Then the secret of the first one is no longer valid.
-    let starting = |driver: &str| json!({ "driver": driver, "phase": "starting" });
+    let starting = |driver: &str| json!({ "driver": driver, "phase": "starting", "features": ["table-locks"] });
     let (one, two) = (starting("one"), starting("two"));
     let (latest, driver) = until_some("a driver to be admitted", TIME_LIMIT, || async {
         let latest = master.until_launched(&batch).await?;

@@ -1,6 +1,6 @@
 //! The facts about a cluster that the checks of `libra admin doctor` use.
 
-use libra_proto::admin::{ClusterStatusResponse, DiagnoseResponse, Node};
+use libra_proto::admin::{ClusterStatusResponse, DiagnoseResponse, Node, Promise, TableLock};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Facts {
@@ -8,6 +8,9 @@ pub(super) struct Facts {
     pub(super) cluster: ClusterStatusResponse,
     /// All members and registered nodes, sorted by id.
     pub(super) nodes: Vec<NodeFacts>,
+    /// Which promises hold on each Spark server.
+    pub(super) promises: Vec<Promise>,
+    pub(super) locks: Vec<TableLock>,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse, Node,
+    ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse,
+    ListLocksRequest, ListPromisesRequest, Node,
 };
 use tokio::time::timeout;
 use tonic::Request;
@@ -56,7 +57,23 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
         }
     });
     let nodes = join_all(reply).await;
-    Ok(Facts { cluster, nodes })
+    // These calls fail on an older node, and without a quorum. Other checks name both.
+    let (request, mut locks) = (ListPromisesRequest {}, Vec::new());
+    let promises = call!(client, ACTION, list_promises(request))
+        .unwrap_or_default()
+        .promises;
+    if cluster.leader != 0 {
+        let request = ListLocksRequest {};
+        locks = call!(client, ACTION, list_locks(request))
+            .unwrap_or_default()
+            .locks;
+    }
+    Ok(Facts {
+        cluster,
+        nodes,
+        promises,
+        locks,
+    })
 }
 
 /// The nodes in the cluster's status. Older coordinators list only the members of the Raft group.

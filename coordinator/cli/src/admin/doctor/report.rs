@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 use clap::ValueEnum;
+use libra_proto::admin::Promise;
 use serde::Serialize;
 
 use super::facts::Facts;
@@ -26,6 +27,9 @@ pub(super) struct Report {
     checks: Vec<CheckView>,
     /// The most severe findings first.
     findings: Vec<Finding>,
+    /// Which promises hold on each Spark server.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    promises: Vec<Promise>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -73,6 +77,7 @@ impl Report {
             leader: Some(facts.cluster.leader).filter(|leader| *leader != 0),
             checks: checks.collect(),
             findings: kept,
+            promises: facts.promises.clone(),
         }
     }
 
@@ -130,6 +135,16 @@ impl Printable for Report {
         };
         let checks = self.checks.iter().map(row);
         let mut page = Page::default().line(self.head()).grid("no checks", checks);
+        if !self.promises.is_empty() {
+            let row = |it: &Promise| {
+                vec![
+                    ("SERVER", Cell::key(&it.server)),
+                    ("PROMISE", Cell::text(&it.promise)),
+                    ("STATE", Cell::key(json_name(it.state()))),
+                ]
+            };
+            page = page.grid("", self.promises.iter().map(row));
+        }
         for found in &self.findings {
             let whose = match found.node {
                 Some(node) => format!("node {node}: {}", found.what),
@@ -157,6 +172,8 @@ mod tests {
             ..ClusterStatusResponse::default()
         };
         let facts = Facts {
+            locks: Vec::new(),
+            promises: Vec::new(),
             cluster,
             nodes: Vec::new(),
         };

@@ -19,6 +19,7 @@ mod profile;
 mod query;
 mod sessions;
 mod settings;
+mod spark;
 mod statement;
 mod statements;
 #[cfg(test)]
@@ -65,6 +66,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/pools", get(pools::show).post(pools::make))
         .route("/pools/{name}", post(pools::change))
         .route("/pools/{name}/remove", post(pools::remove))
+        .route("/spark", get(spark::show))
         .route("/usage", get(usage::show))
         .route("/usage.csv", get(usage::csv))
         .route("/settings", get(settings::show).post(settings::change))

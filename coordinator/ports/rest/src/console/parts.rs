@@ -88,7 +88,11 @@ pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
                 [] => "others".to_owned(),
                 jobs => jobs.join(", "),
             };
-            return Some(format!("table {} is in use by {users}", waiting_for.table).into());
+            let text = format!(
+                "table {} is in use by {users}: {}",
+                waiting_for.table, waiting_for.message
+            );
+            return Some(text.trim_end_matches(": ").to_owned().into());
         }
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool runs as many statements as it may",

@@ -9,6 +9,7 @@ mod default_session;
 mod nodes;
 mod settings;
 mod spark;
+mod tables;
 #[cfg(test)]
 mod tests;
 
@@ -43,6 +44,8 @@ pub(in crate::admin) enum Check {
     Spark,
     /// The pool plugin is loaded in Spark.
     Plugin,
+    /// The promises about tables hold on each Spark server, and no lock is stuck.
+    Tables,
     /// The nodes' configuration files match the cluster's settings, and the settings fit together.
     Settings,
     /// No limit is nearly reached.
@@ -106,6 +109,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
         nodes::judge(node, &mut findings);
     }
     spark::judge(facts, &mut findings);
+    tables::judge(facts, &mut findings);
     settings::judge(facts, &mut findings);
     default_session::judge(facts, &mut findings);
     let Findings(mut findings) = findings;

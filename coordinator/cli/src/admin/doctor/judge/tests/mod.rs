@@ -97,6 +97,8 @@ fn node(node_id: u64) -> NodeFacts {
 
 fn healthy(nodes: u64) -> Facts {
     Facts {
+        locks: Vec::new(),
+        promises: Vec::new(),
         cluster: ClusterStatusResponse {
             cluster_name: "prod".to_owned(),
             node_id: 1,

@@ -31,6 +31,7 @@ import org.libra.spark.protocol.BatchMessages.FileToDownload;
 import org.libra.spark.protocol.BatchMessages.Report;
 import org.libra.spark.protocol.BatchMessages.Response;
 import org.libra.spark.protocol.BatchMessages.SubmitCommand;
+import org.libra.spark.protocol.Protocol;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -388,7 +389,8 @@ public final class BatchDriver {
         log.replicasWithFullLog(),
         progress.usage(),
         progress.reads(),
-        progress.writes());
+        progress.writes(),
+        Protocol.FEATURES);
   }
 
   /** Sends a report once. Returns null if no coordinator answers. */

@@ -11,15 +11,16 @@ import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.calls.PushedPoolsAndRights;
+import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.locks.LockPlace;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
-import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.TableSettings;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -49,8 +50,7 @@ import scala.Option;
  *
  * <p><b>Cancelling.</b> Spark Connect cancels an operation by interrupting its thread. The client
  * then cannot tell whether a write was committed. So the jobs of each operation form a job group,
- * and an interrupt with the header {@code libra-cancel-jobs} cancels that group instead. Then
- * either a job fails and nothing is written, or the operation ends normally.
+ * and {@link CancellableWrite} cancels that group instead.
  */
 final class ConnectInterceptor implements ServerInterceptor {
   private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
@@ -58,6 +58,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       Metadata.Key.of(Protocol.POOL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> USER =
       Metadata.Key.of(Protocol.USER_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> LOCKS =
+      Metadata.Key.of(Protocol.LOCKS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> CANCEL_JOBS =
       Metadata.Key.of(Protocol.CANCEL_JOBS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
@@ -114,6 +116,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CoordinatorCallHandler.PLUGIN_CALL_HEADER)) {
+      // A thread of gRPC may have inherited the properties of a statement.
+      set(null, null, null, null, false);
       return CoordinatorCallHandler.createListener(
           call, headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER));
     }
@@ -133,6 +137,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         new IgnoreDefaultCommitProtocol.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private String operation;
+      private String session;
       private boolean isRefused;
 
       @Override
@@ -146,14 +151,18 @@ final class ConnectInterceptor implements ServerInterceptor {
           return;
         }
         message = notingCall.withoutIgnoredSettings(message);
-        if (message instanceof ExecutePlanRequest) {
-          operation = ((ExecutePlanRequest) message).getOperationId();
-        } else if (cancelJobs && message instanceof InterruptRequest) {
-          InterruptRequest request = (InterruptRequest) message;
-          cancel(request.getOperationId());
-          // The jobs are cancelled now. Pass the request to Spark with a dummy operation id, so
-          // that Spark does not also interrupt the operation's thread.
-          message = (Q) request.toBuilder().setOperationId(new UUID(0, 0).toString()).build();
+        if (message instanceof ExecutePlanRequest request) {
+          operation = request.getOperationId();
+          session = request.getSessionId();
+        } else if (message instanceof InterruptRequest request
+            && !cancel(request, cancelJobs, user != null)) {
+          // With a dummy operation id, Spark answers but interrupts no thread.
+          message =
+              (Q)
+                  request.toBuilder()
+                      .setInterruptType(InterruptRequest.InterruptType.INTERRUPT_TYPE_OPERATION_ID)
+                      .setOperationId(new UUID(0, 0).toString())
+                      .build();
         }
         if (SessionStates.recordAndCheckIfMoving(message)) {
           isRefused = true;
@@ -183,7 +192,7 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
-        set(pool, operation, true);
+        set(pool, operation, session, lockPlace(headers), true);
         act(user);
         Caller.setCurrent(caller);
         try {
@@ -191,7 +200,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         } finally {
           Caller.setCurrent(null);
           act(null);
-          set(null, null, false);
+          set(null, null, null, null, false);
         }
       }
     };
@@ -202,13 +211,20 @@ final class ConnectInterceptor implements ServerInterceptor {
     return context.isDefined() && PushedPoolsAndRights.isOutdated(revision, context.get());
   }
 
-  /** Cancels the running and future Spark jobs of an operation, and its wait for a table lock. */
-  private static void cancel(String operation) {
-    LockedCommand.cancelLockWait(operation);
-    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    if (context.isDefined()) {
-      context.get().cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");
+  /** Cancels what an interrupt names. Returns whether Spark may also interrupt threads. */
+  private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
+    if (request.hasOperationId()) {
+      return CancellableWrite.cancel(request.getOperationId(), onlyJobs);
     }
+    // A client names a tag, or all its operations. Libra also interrupts each of them by its id.
+    return !isFromLibra || !CancellableWrite.runsIn(request.getSessionId());
+  }
+
+  /** Returns where a request takes its locks; null for files only. */
+  private static String lockPlace(Metadata headers) {
+    boolean isDirect = !headers.containsKey(LOCKS) && !headers.containsKey(USER);
+    boolean sharesTables = TableSettings.sharesCatalog() || TableSettings.keepsFileLists();
+    return isDirect && sharesTables ? LockPlace.forDirectClient() : headers.get(LOCKS);
   }
 
   /** Sets the user of this thread. Null means the user that runs Spark. */
@@ -221,11 +237,12 @@ final class ConnectInterceptor implements ServerInterceptor {
   }
 
   /**
-   * Sets the scheduler pool and the job group of this thread. Null removes them.
+   * Sets the scheduler pool, job group, session and place of locks of this thread. Null removes
+   * them.
    *
    * @param isCall true to record the current time as the operation's start; false to clear it
    */
-  private static void set(String pool, String group, boolean isCall) {
+  private static void set(String pool, String group, String session, String locks, boolean isCall) {
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
     if (context.isDefined()) {
       if (cleaned != context.get()) {
@@ -234,6 +251,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       }
       context.get().setLocalProperty(POOL, pool);
       context.get().setLocalProperty(GROUP, group);
+      context.get().setLocalProperty(DriverContext.SESSION_PROPERTY, session);
+      context.get().setLocalProperty(LockPlace.PROPERTY, locks);
       context
           .get()
           .setLocalProperty(

@@ -7,6 +7,7 @@ import java.nio.file.Files;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.Set;
+import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.FilterFileSystem;
@@ -17,18 +18,21 @@ import org.apache.hadoop.mapreduce.TaskAttemptContext;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.hadoop.mapreduce.task.JobContextImpl;
 import org.apache.hadoop.util.Progressable;
+import org.apache.spark.internal.io.FileCommitProtocol;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
+import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.SparkClasses;
-import org.libra.spark.tables.FileSystemLock;
+import org.libra.spark.locks.LockPlace;
+import org.libra.spark.tables.ClusterLock;
+import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.Folders;
 import org.libra.spark.tables.JobFolder;
 import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.PassSaveModeToCommit;
-import org.libra.spark.tables.TableLocks;
+import org.libra.spark.tables.TableSettings;
 import org.libra.spark.tables.TableVersions;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -47,8 +51,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails.
  *
- * <p>All this applies only to the standard file committers of Hadoop and Parquet. Other committers,
- * such as those for object stores, work as in plain Spark.
+ * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Others work as in plain
+ * Spark, but commit under the lock.
  */
 public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
   private static final long serialVersionUID = 1;
@@ -57,12 +61,6 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   /** The Hadoop setting that gives the number N in the folder name {@code _temporary/N}. */
   private static final String FOLDER_NUMBER = "mapreduce.job.application.attempt.id";
 
-  /**
-   * The commit locks of this server. A commit that deletes files locks its table exclusively, and
-   * all other commits share the lock.
-   */
-  private static final TableLocks COMMITS = new TableLocks();
-
   private final String jobId;
   private final String table;
   private final boolean replacesPartitions;
@@ -70,14 +68,21 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   /** The folders whose old files an OVERWRITE deletes at commit time. */
   private final transient Set<Path> replaced = new LinkedHashSet<>();
 
-  /**
-   * Hadoop's committer for this job. It is null if the job uses another kind of committer, such as
-   * one for an object store.
-   */
-  private transient FileOutputCommitter committer;
+  /** The job's temporary folder. Null if the plug-in does not know the job's committer. */
+  private transient JobFolder folder;
 
-  /** The commit lock that is shared with other Spark servers. Null outside of a commit. */
-  private transient FileSystemLock lock;
+  /**
+   * Whether the job has a committer for object stores, which needs another protocol in its tasks.
+   */
+  private transient boolean hasCloudCommitter;
+
+  /**
+   * The lock on the table's folder. It is exclusive for a commit that deletes files. Null outside
+   * of a commit.
+   */
+  private transient ClusterLock lock;
+
+  private transient boolean isCommitted;
 
   /** Spark calls this constructor by reflection for each write job. */
   public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
@@ -92,7 +97,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    * plug-in's jar. Tasks read the number of the job's temporary folder from the job's settings.
    */
   private Object writeReplace() {
-    return new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
+    return hasCloudCommitter
+        ? FileCommitProtocol.instantiate(TableSettings.CLOUD_PROTOCOL, jobId, table, false)
+        : new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
   }
 
   /**
@@ -106,7 +113,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         "file".equals(fs.getUri().getScheme())
             && Files.isSymbolicLink(new File(path.toUri().getPath()).toPath());
     if (isLink || !orThrow(() -> fs.getFileStatus(path)).isDirectory()) {
-      return super.deleteWithJob(fs, path, recursive);
+      return deleteNow(path, fs.getConf());
     }
     replaced.add(path);
     return true;
@@ -114,55 +121,83 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   @Override
   public OutputCommitter setupCommitter(TaskAttemptContext context) {
-    OutputCommitter found = super.setupCommitter(context);
+    OutputCommitter found =
+        TableSettings.usesCloudCommitters()
+            ? orThrow(() -> Committers.ofObjectStore(new Path(table), context, replacesPartitions))
+            : null;
+    hasCloudCommitter = found != null;
+    if (!hasCloudCommitter) {
+      found = super.setupCommitter(context);
+    }
     Configuration conf = context.getConfiguration();
-    if (!SparkClasses.FILE_COMMITTERS.contains(found.getClass().getName())) {
-      // This is not a standard committer, so it may write directly into the table. Delete the old
-      // files now, as plain Spark does. At commit time, the new files could be deleted too.
-      for (Path folder : replaced) {
-        beforeStep();
-        TableVersions.runAndBumpVersions(
-            Set.of(folder),
-            conf,
-            () -> orThrow(() -> folder.getFileSystem(conf).delete(folder, true)));
+    if (!Committers.isKnown(found.getClass().getName())) {
+      // Its tasks may write directly into the table. Delete the old files now, as plain Spark does.
+      // At commit time, the new files could be deleted too.
+      Committers.noteUnknown(found.getClass().getName());
+      CancellableWrite.beginEarlyChange();
+      for (Path path : replaced) {
+        deleteNow(path, conf);
       }
       return found;
     }
     // Give the job its own _temporary/N folder, and keep Hadoop from deleting those of other jobs.
     // Executors read these settings too.
     conf.setInt(FOLDER_NUMBER, JobFolder.folderNumber(jobId));
-    conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, true);
+    conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, !hasCloudCommitter);
     // Force commit algorithm 1. With algorithm 2, tasks publish their files early, and an OVERWRITE
     // would delete them with the old files.
     conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
-    committer = (FileOutputCommitter) super.setupCommitter(context);
+    OutputCommitter committer =
+        hasCloudCommitter
+            ? orThrow(() -> Committers.ofObjectStore(new Path(table), context, false))
+            : super.setupCommitter(context);
+    Path path =
+        committer instanceof FileOutputCommitter it
+            ? it.getJobAttemptPath(context)
+            : FileOutputCommitter.getJobAttemptPath(context, new Path(table));
+    folder = orThrow(() -> new JobFolder(path, conf));
     // Create the job's folder here, because create() retries. Hadoop's committer does not retry,
     // and would fail if another job removed _temporary at that moment.
-    orThrow(() -> folder(context).create());
+    orThrow(folder::create);
     return committer;
+  }
+
+  /** Deletes what an OVERWRITE replaces, before the job has begun. */
+  private boolean deleteNow(Path path, Configuration conf) {
+    CancellableWrite.beginEarlyChange();
+    beginPublishing();
+    boolean[] isDeleted = {false};
+    TableVersions.runAndBumpVersions(
+        Set.of(path),
+        conf,
+        () -> isDeleted[0] = orThrow(() -> path.getFileSystem(conf).delete(path, true)));
+    return isDeleted[0];
   }
 
   @Override
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
-    if (committer == null) {
-      beforeStep();
-      TableVersions.runAndBumpVersions(
-          changedFolders(tasks), job.getConfiguration(), () -> super.commitJob(job, tasks));
-      return;
-    }
-    SaveMode mode = PassSaveModeToCommit.saveModeOf(job.getConfiguration());
+    Configuration conf = job.getConfiguration();
+    SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
-    TableLocks.Handle handle = COMMITS.newHandle(table, isExclusive);
-    handle.take();
-    try {
-      lock = takeLock(job, isExclusive);
-      orThrow(() -> commitUnderLock(job, tasks, mode));
-    } finally {
-      if (lock != null) {
-        lock.release();
-        lock = null;
+    // An unknown committer may delete _temporary, and the lock's files with it.
+    Supplier<Path> lockFolder =
+        folder == null ? null : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
+    try (ClusterLock taken =
+        ClusterLock.take(
+            Folders.registryName(files(job).makeQualified(new Path(table))),
+            isExclusive,
+            lockFolder,
+            conf)) {
+      lock = taken;
+      if (folder == null) {
+        publish(job, tasks, () -> super.commitJob(job, tasks));
+        return;
       }
-      handle.release();
+      orThrow(() -> commitUnderLock(job, tasks, mode));
+    } catch (IOException error) {
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    } finally {
+      lock = null;
     }
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
@@ -175,27 +210,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
   }
 
-  /**
-   * Takes the commit lock, which is stored as files in the table's folder. So the lock also works
-   * between Spark servers that reach this folder through different catalogs.
-   */
-  private FileSystemLock takeLock(JobContext job, boolean isExclusive) {
-    try {
-      return FileSystemLock.take(
-          table, files(job), new Path(table, JobFolder.TEMPORARY_FOLDER), isExclusive);
-    } catch (IOException error) {
-      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
-    } catch (InterruptedException error) {
-      Thread.currentThread().interrupt();
-      throw new IllegalStateException("nothing was written: the statement was cancelled", error);
-    }
-  }
-
   private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode)
       throws IOException {
-    JobFolder folder = folder(job);
     folder.checkNotDeleted();
-    checkLocks("nothing was written: ");
     checkTable();
     Path root = new Path(table);
     boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
@@ -210,13 +227,32 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       // Spark has named this folder only if it existed when the job began.
       replaced.add(PassSaveModeToCommit.replacedFolder(root, job.getConfiguration()));
     }
+    publish(
+        job,
+        tasks,
+        () -> {
+          replaced.forEach(path -> orThrow(() -> clear(path, job)));
+          // A job with an exclusive lock has no neighbour that could create the same partition.
+          if (!hasCloudCommitter
+              && !replacesPartitions
+              && replaced.isEmpty()
+              && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
+            orThrow(folder::createPartitionFolders);
+          }
+          super.commitJob(new CheckedJob(job), tasks);
+          isCommitted = true;
+        });
+  }
+
+  /** Runs the step that changes the table, unless a lock is lost or the statement is cancelled. */
+  private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Runnable step) {
+    beginPublishing();
     TableVersions.runAndBumpVersions(
         changedFolders(tasks),
         job.getConfiguration(),
         () -> {
-          replaced.forEach(path -> orThrow(() -> clear(path, job)));
-          orThrow(folder::createPartitionFolders);
-          super.commitJob(new CheckedJob(job), tasks);
+          CancellableWrite.beginCommit();
+          step.run();
         });
   }
 
@@ -227,7 +263,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private void clear(Path folder, JobContext job) throws IOException {
     FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
     JobFolder.deleteCommittedFiles(fs, folder, new Path(table));
-    Folders.removeIfEmpty(fs, folder);
+    if (!folder.equals(new Path(table))) {
+      Folders.removeIfEmpty(fs, folder);
+    }
   }
 
   /**
@@ -250,21 +288,19 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Throws if this commit or its statement has lost a lock.
-   *
-   * @param consequence the start of the error message
+   * Makes sure that the locks of this commit and of its statement stay, or throws if one is lost.
    */
-  private void checkLocks(String consequence) {
+  private void beginPublishing() {
     try {
-      if (lock != null) {
-        lock.checkStillHeld();
-      }
       LockedCommand command = LockedCommand.current();
       if (command != null) {
-        command.checkLocks();
+        command.beginPublishing();
+      }
+      if (lock != null) {
+        lock.beginPublishing();
       }
     } catch (IOException error) {
-      throw new UncheckedIOException(consequence + error.getMessage(), error);
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     }
   }
 
@@ -280,8 +316,22 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
   }
 
+  /**
+   * Throws if this commit or its statement has lost a lock in files, or one that an operator has
+   * freed.
+   */
   private void beforeStep() {
-    checkLocks("the write has stopped, and may have changed a part of the files: ");
+    try {
+      lock.checkStillHeld();
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.checkLocks();
+      }
+    } catch (IOException error) {
+      throw new UncheckedIOException(
+          "the write has stopped, and may have changed a part of the files: " + error.getMessage(),
+          error);
+    }
   }
 
   /**
@@ -338,12 +388,15 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   @Override
   public void abortJob(JobContext job) {
-    if (committer == null) {
+    if (folder == null) {
       // Tasks of an unknown committer may already have published files. Give the table a new
       // version, so that readers list its files again.
       TableVersions.runAndBumpVersions(
           Set.of(new Path(table)), job.getConfiguration(), () -> super.abortJob(job));
     } else {
+      if (hasCloudCommitter) {
+        super.abortJob(job);
+      }
       removeFolders(job);
     }
   }
@@ -352,19 +405,19 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return new Path(table).getFileSystem(job.getConfiguration());
   }
 
-  private JobFolder folder(JobContext job) throws IOException {
-    return new JobFolder(committer.getJobAttemptPath(job), job.getConfiguration());
-  }
-
   /**
    * Removes the job's temporary folders. An error is only logged, because leftovers do not change
    * the table.
    */
   private void removeFolders(JobContext job) {
     try {
-      folder(job).remove();
-      files(job).delete(stagingDir(), true);
-      if (replacesPartitions) {
+      // Spark's commit deletes the staging folder, where a dynamic overwrite has its job folder.
+      if (!isCommitted) {
+        files(job).delete(stagingDir(), true);
+      }
+      if (!replacesPartitions) {
+        folder.remove();
+      } else if (LockPlace.current().hasFiles()) {
         // A dynamic partition overwrite keeps only lock files in the table's _temporary folder. The
         // job needs no lock any more, so remove the folder if it is empty.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));

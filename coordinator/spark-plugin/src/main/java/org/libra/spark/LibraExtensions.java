@@ -12,6 +12,7 @@ import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.FindSingleWrites;
 import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
 import org.libra.spark.tables.InlineCurrentUser;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
@@ -80,6 +81,8 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(session -> new RecordSchemaOwner((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new FindSingleWrites.BeforeAnalysis());
+    extensions.injectPlanNormalizationRule(session -> new FindSingleWrites.BeforeExecution());
     shareTables(extensions);
   }
 

@@ -6,11 +6,14 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
+import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.locks.LockPlace;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.LockMessages;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.SessionMessages;
@@ -92,7 +95,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       call.sendHeaders(new Metadata());
       call.sendMessage((A) response.build());
       call.close(Status.OK, new Metadata());
-    } catch (IOException | RuntimeException error) {
+    } catch (IOException | InterruptedException | RuntimeException error) {
       LOG.error("cannot answer Libra", error);
       call.close(Status.INTERNAL.withDescription(error.toString()), new Metadata());
     } catch (LinkageError error) {
@@ -120,6 +123,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OBJECT_INFO_KEY_PREFIX ->
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
+      case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
+      case Protocol.STOPPED_WRITE_KEY_PREFIX -> Json.write(CancellableWrite.report(argument));
       case Protocol.MISSING_RIGHTS_KEY -> Json.write(OperationTracker.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY_PREFIX ->
           SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));
@@ -127,12 +132,16 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     };
   }
 
-  private static String set(String key, String value) throws IOException {
+  private static String set(String key, String value) throws IOException, InterruptedException {
     return switch (key) {
       case Protocol.POOLS_AND_RIGHTS_KEY ->
           PushedPoolsAndRights.update(Json.read(value, PoolsAndRightsUpdate.class), context());
       case Protocol.RESTORE_SESSION_KEY ->
           SessionStates.restoreAndTrack(Json.read(value, SessionMessages.RestoreRequest.class));
+      case Protocol.LOCKS_KEY -> {
+        LockMessages.Answer answer = Json.read(value, LockMessages.Answer.class);
+        yield Json.write(LockPlace.registryWithId(answer.registryId()).exchange(answer));
+      }
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));
         yield "null";

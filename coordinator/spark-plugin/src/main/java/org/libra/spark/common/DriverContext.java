@@ -30,6 +30,9 @@ public final class DriverContext {
    */
   public static final String OPERATION_START_PROPERTY = "libra.operation.started";
 
+  /** The local property with the id of the Spark Connect session that a thread works for. */
+  public static final String SESSION_PROPERTY = "libra.session";
+
   /** Spark's local property with the id of the streaming query that a thread works for. */
   private static final String STREAM = "sql.streaming.queryId";
 
@@ -67,11 +70,13 @@ public final class DriverContext {
 
   /**
    * Returns when this thread's operation began, as a value of {@link System#nanoTime}. Without an
-   * operation, it returns the current time.
+   * operation, and in a streaming query, it returns the current time.
    */
   public static long operationStartNanos() {
     String started = localProperty(OPERATION_START_PROPERTY);
-    return started == null ? System.nanoTime() : Long.parseLong(started);
+    return started == null || localProperty(STREAM) != null
+        ? System.nanoTime()
+        : Long.parseLong(started);
   }
 
   /** Returns a local property of this thread; null if it has none of that name. */

@@ -3,7 +3,9 @@ package org.libra.spark.compat;
 import java.util.Locale;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import org.apache.spark.sql.classic.Catalog;
+import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 
@@ -23,9 +25,25 @@ public final class CallStack {
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
   static final String VIEW_RESOLUTION = "ViewResolution";
+
+  /** The classes that run statements as a part of something larger. */
+  private static final Pattern NESTING_CLASSES =
+      Pattern.compile(
+          "[.](scripting|ml|pipelines)[.]|SqlScripting|CommandExec$|Procedure$|Plugin$");
+
   private static final String SPARK_SQL = "org.apache.spark.sql.";
 
   private CallStack() {}
+
+  /**
+   * Returns whether this thread plans the statement that a client has sent. False for a statement
+   * inside a script, a command or a procedure, and for what a library does for a request, such as
+   * saving a model.
+   */
+  public static boolean isAtTopOfRequest() {
+    return has(ExecuteThreadRunner.class.getName()::equals, (type, method) -> true)
+        && !has(type -> NESTING_CLASSES.matcher(type).find(), (type, method) -> true);
+  }
 
   /** Returns whether the current thread is planning a statement for EXPLAIN. */
   public static boolean isInExplain() {

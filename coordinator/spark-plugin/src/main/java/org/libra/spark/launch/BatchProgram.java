@@ -64,10 +64,6 @@ public final class BatchProgram {
           "driver.out",
           "started");
 
-  /** The environment variables of the driver that the program must not see. */
-  private static final List<String> HIDDEN =
-      List.of(CoordinatorClient.SECRET_ENV_VAR, CoordinatorClient.CERTIFICATES);
-
   private static final long POLL_MS = 50;
 
   /** How long to wait for the exit code file after the wrapper script has exited. */
@@ -201,7 +197,7 @@ public final class BatchProgram {
   private static void isolate(
       ProcessBuilder builder, Path folder, Map<String, String> environment) {
     builder.redirectInput(new File("/dev/null"));
-    builder.environment().keySet().removeAll(HIDDEN);
+    builder.environment().remove(CoordinatorClient.SECRET_ENV_VAR);
     builder.environment().putAll(environment);
     builder.environment().put(BatchListener.FOLDER, folder.toString());
   }

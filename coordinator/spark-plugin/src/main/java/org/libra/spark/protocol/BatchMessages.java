@@ -29,7 +29,8 @@ public final class BatchMessages {
       @JsonProperty("logCopies") List<Integer> replicasWithFullLog,
       @MayBeAbsent ResourceUsage usage,
       @JsonProperty("reads") List<String> tablesRead,
-      @JsonProperty("writes") List<String> tablesWritten) {}
+      @JsonProperty("writes") List<String> tablesWritten,
+      List<String> features) {}
 
   /** What the tasks of a program have consumed. */
   public record ResourceUsage(

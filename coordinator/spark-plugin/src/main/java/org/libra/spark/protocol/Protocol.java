@@ -10,11 +10,9 @@ public final class Protocol {
   /** The protocol version. Increase it only for an incompatible change. */
   public static final int VERSION = 1;
 
-  /**
-   * The optional calls that this plug-in answers: {@link #OBJECT_INFO_KEY_PREFIX} and {@link
-   * #MISSING_RIGHTS_KEY}.
-   */
-  public static final List<String> FEATURES = List.of("catalog-object", "missing-rights");
+  /** The optional calls that this plug-in answers. */
+  public static final List<String> FEATURES =
+      List.of("catalog-object", "missing-rights", "table-locks", "promises", "stopped-write");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or
@@ -77,6 +75,26 @@ public final class Protocol {
    * SessionMessages.ChangesRequest} in JSON follows the prefix.
    */
   public static final String SESSION_CHANGES_KEY_PREFIX = "libra.session/";
+
+  /**
+   * The leader sets this key to a {@link LockMessages.Answer}, and gets the next {@link
+   * LockMessages.Report} within two seconds.
+   */
+  public static final String LOCKS_KEY = "libra.locks";
+
+  /** Reading this key returns a list of {@link PromiseReport}. */
+  public static final String PROMISES_KEY = "libra.promises";
+
+  /**
+   * The prefix of the key that returns a {@link StoppedWrite}, or null. The operation id follows.
+   */
+  public static final String STOPPED_WRITE_KEY_PREFIX = "libra.stopped-write/";
+
+  /**
+   * The gRPC header that says where a statement takes its locks: {@code registry:ID} or {@code
+   * files:ID}.
+   */
+  public static final String LOCKS_HEADER = "libra-locks";
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the

@@ -6,12 +6,16 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.connect.service.SessionHolder;
 
 /**
- * The folder {@code _libra} in Spark's warehouse folder. All Spark servers of one catalog can read
- * it.
+ * The folder for the uploads and keys of sessions, which all Spark servers of one catalog can read.
+ * By default it is {@code _libra} in Spark's warehouse folder.
  */
 record SharedFolder(SessionHolder holder) {
   Path path(String name) {
-    return new Path(holder.session().sessionState().conf().warehousePath(), "_libra/" + name);
+    // The server's setting counts, so no session can choose where keys are read or written.
+    String chosen = holder.session().sparkContext().conf().get("spark.libra.sharedFolder", "");
+    return chosen.isBlank()
+        ? new Path(holder.session().sessionState().conf().warehousePath(), "_libra/" + name)
+        : new Path(chosen, name);
   }
 
   FileSystem files(Path path) throws IOException {

@@ -20,6 +20,7 @@ import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
+import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
@@ -87,7 +88,16 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
 
   private void add(LogicalPlan command, LockedCommand locked) {
     String name = command.getClass().getSimpleName();
+    boolean beginsWithJob =
+        command instanceof V1WriteCommand
+            || command instanceof CreateDataSourceTableAsSelectCommand;
+    if (!beginsWithJob || !TableSettings.commitsWrites()) {
+      locked.publishesAtOnce();
+    }
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
+      if (!TableSettings.commitsWrites()) {
+        locked.changes(insert.outputPath());
+      }
       if (insert.catalogTable().isDefined()) {
         boolean replaces =
             insert.mode() == SaveMode.Overwrite && !insert.dynamicPartitionOverwrite();

@@ -27,7 +27,8 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Each contender also writes heartbeat files. If they stop for {@link #DEAD_AFTER_NANOS}, a
  * waiting contender deletes the ticket. A deleted ticket is never recreated, so its owner can
- * detect that it has lost the lock.
+ * detect that it has lost the lock. The plug-in of 48bcabc gives no sign of life on an object
+ * store, so there its tickets are never deleted.
  */
 public final class FileSystemLock {
   private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
@@ -51,17 +52,29 @@ public final class FileSystemLock {
   private static final String OPERATION_END = "_";
   private static final String HEARTBEAT = "alive-";
 
+  /**
+   * Ends the name of each ticket whose owner writes heartbeat files. The plug-in of 48bcabc only
+   * sets the ticket's time.
+   */
+  private static final String WRITES_HEARTBEATS = "-h";
+
   private final String table;
   private final FileSystem fs;
   private final Path folder;
   private final boolean isExclusive;
 
   /** A random id that ends the name of each file that this object creates. */
-  private final String id = UUID.randomUUID().toString();
+  private final String id = UUID.randomUUID() + WRITES_HEARTBEATS;
 
   private final CountDownLatch released = new CountDownLatch(1);
   private volatile Path ticket;
   private Path heartbeat;
+
+  /** The {@link System#nanoTime} at which the last renewal began. */
+  private long renewedAt = System.nanoTime();
+
+  /** Whether the file system has shown that it can set the time of a file. Object stores cannot. */
+  private volatile boolean setsTimes;
 
   /** The ids of the operations that are ahead of this one in the lock's queue. */
   private volatile Set<String> earlier = Set.of();
@@ -156,7 +169,8 @@ public final class FileSystemLock {
           || before.modifiedAt() != now.modifiedAt()
           || !before.heartbeats().equals(now.heartbeats())) {
         observed.put(path, now);
-      } else if (listedAfter - before.since() > DEAD_AFTER_NANOS) {
+      } else if (listedAfter - before.since() > DEAD_AFTER_NANOS
+          && (setsTimes || path.getName().endsWith(WRITES_HEARTBEATS))) {
         LOG.warn("removing {}: the Spark server that made it no longer renews it", path);
         fs.delete(path, false);
         for (Path last : now.heartbeats()) {
@@ -229,6 +243,7 @@ public final class FileSystemLock {
     try {
       // Write no heartbeat if the lock file is gone. The table may have been dropped with its
       // folder, and creating a heartbeat file would create that folder again.
+      long began = System.nanoTime();
       if (!fs.exists(ticket)) {
         return;
       }
@@ -240,7 +255,14 @@ public final class FileSystemLock {
       }
       // Also update the lock file's modification time. Older plug-ins check that time instead of
       // the heartbeat files.
+      long modifiedAt = fs.getFileStatus(ticket).getModificationTime();
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
+      setsTimes = fs.getFileStatus(ticket).getModificationTime() != modifiedAt;
+      // Otherwise write the ticket again, but only while nobody can have taken it for dead.
+      if (!setsTimes && System.nanoTime() - renewedAt < DEAD_AFTER_NANOS / 2) {
+        Folders.createEmptyFile(fs, ticket);
+      }
+      renewedAt = began;
     } catch (IOException | RuntimeException error) {
       LOG.warn("cannot renew {}", ticket, error);
     }

@@ -3,8 +3,12 @@ package org.libra.spark.tables;
 import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.IOException;
+import java.net.URI;
 import java.nio.file.DirectoryNotEmptyException;
 import java.nio.file.Files;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Objects;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -13,6 +17,8 @@ import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 /** File operations for folders that other writers create and remove at the same time. */
 public final class Folders {
   private static final int MAX_ATTEMPTS = 10;
+  private static final Map<String, String> SAME_SCHEMES =
+      Map.of("s3", "s3a", "s3n", "s3a", "abfs", "abfss", "wasb", "wasbs");
 
   private Folders() {}
 
@@ -21,6 +27,25 @@ public final class Folders {
    */
   static Path child(Path folder, String name) {
     return new Path(folder, new Path(null, null, name));
+  }
+
+  /**
+   * Returns the name of a folder in Libra's registry. It ends with a slash, and is the same for the
+   * usual ways to write the path.
+   */
+  public static String registryName(Path folder) throws IOException {
+    URI uri = folder.toUri();
+    String scheme = Objects.requireNonNullElse(uri.getScheme(), "file").toLowerCase(Locale.ROOT);
+    String host =
+        Objects.requireNonNullElse(uri.getAuthority(), "")
+            .replaceFirst("^.*:.*@", "")
+            .replaceFirst(":[0-9]+$", "");
+    String path =
+        scheme.equals("file") ? new File(uri.getPath()).getCanonicalPath() : uri.getPath();
+    return SAME_SCHEMES.getOrDefault(scheme, scheme)
+        + "://"
+        + host.toLowerCase(Locale.ROOT)
+        + (path.endsWith("/") ? path : path + "/");
   }
 
   /** Returns the entries of a folder. A folder that does not exist has none. */
@@ -56,7 +81,7 @@ public final class Folders {
         // Use Java's delete, which fails atomically if the folder is not empty. Hadoop's local
         // delete checks first, and would also delete a file that appears after the check.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
-      } else if (list(fs, folder).length == 0) {
+      } else if (!folder.isRoot() && list(fs, folder).length == 0) {
         // The listing above makes this delete rarely fail. That matters, because each file system
         // throws a different exception for a non-empty folder.
         fs.delete(folder, false);

@@ -38,7 +38,10 @@ public final class IgnoreDefaultCommitProtocol extends Rule<LogicalPlan> {
       "ignored: all sessions use the server's commit protocol, so that no write loses rows";
 
   static boolean isSparksDefault(String key, String value) {
-    return value.strip().equals(DEFAULTS.get(key));
+    return value.strip().equals(DEFAULTS.get(key))
+        || (TableSettings.usesCloudCommitters()
+            && key.equals(TableSettings.COMMIT_PROTOCOL)
+            && value.strip().equals(TableSettings.CLOUD_PROTOCOL));
   }
 
   /**

@@ -1,6 +1,9 @@
 package org.libra.spark.tables;
 
+import com.google.common.collect.MapMaker;
+import java.util.Map;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
+import org.apache.spark.sql.catalyst.QueryPlanningTracker;
 import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
@@ -19,6 +22,10 @@ import org.libra.spark.compat.PrivateMembers;
  * this rule evicts each table of the statement that may have changed since.
  */
 public final class InvalidateStaleTables extends Rule<LogicalPlan> {
+  /** The {@link System#nanoTime} at which the analysis of each statement began. */
+  private static final Map<QueryPlanningTracker, Long> BEGAN_AT =
+      new MapMaker().weakKeys().makeMap();
+
   private final SparkSession session;
 
   public InvalidateStaleTables(SparkSession session) {
@@ -28,7 +35,16 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
+    QueryPlanningTracker.get().foreach(it -> BEGAN_AT.putIfAbsent(it, System.nanoTime()));
     return plan;
+  }
+
+  /**
+   * Returns whether this server knew a version before it listed any file for the present statement.
+   */
+  static boolean isOlderThanAnalysis(TableVersions.Version version) {
+    return QueryPlanningTracker.get()
+        .exists(it -> BEGAN_AT.containsKey(it) && version.isOlderThan(BEGAN_AT.get(it)));
   }
 
   private LogicalPlan look(LogicalPlan node) {

@@ -20,10 +20,10 @@ import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
-import org.apache.spark.errors.SparkCoreErrors;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
@@ -38,7 +38,6 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -55,11 +54,6 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   /** The maximum length of a lock's folder name. File systems allow 255 bytes. */
   private static final int MAX_NAME_LENGTH = 200;
-
-  private static final TableLocks TABLES = new TableLocks();
-
-  /** The threads that wait for a lock, each with the id of its operation. */
-  private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
 
   /**
    * The local property through which Spark's commit thread finds the running command. Its value is
@@ -92,7 +86,10 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** The tables that the statement writes, as its plan knows them. */
   private final List<CatalogTable> assumed = new ArrayList<>();
 
-  private final List<FileSystemLock> held = new ArrayList<>();
+  private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
+
+  /** Whether the statement may change something before the plug-in's commit protocol commits. */
+  private boolean publishesAtOnce;
 
   /** The actions that run when the statement has ended, in reverse order. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
@@ -104,6 +101,10 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   void needs(String lock, boolean isExclusive) {
     needed.merge(lock, isExclusive, Boolean::logicalOr);
+  }
+
+  void publishesAtOnce() {
+    publishesAtOnce = true;
   }
 
   void changes(TableIdentifier table) {
@@ -177,10 +178,20 @@ public final class LockedCommand implements ExternalCommandRunner {
     return key == null ? null : RUNNING.get(key);
   }
 
-  /** Throws if one of this statement's locks has expired, and another server has removed it. */
+  /** Throws if one of this statement's locks is known to be lost. */
   public void checkLocks() throws IOException {
-    for (FileSystemLock lock : held) {
+    for (ClusterLock lock : held) {
       lock.checkStillHeld();
+    }
+  }
+
+  /**
+   * Call this before the statement deletes or renames anything. See {@link
+   * ClusterLock#beginPublishing}.
+   */
+  public void beginPublishing() throws IOException {
+    for (ClusterLock lock : held) {
+      lock.beginPublishing();
     }
   }
 
@@ -197,31 +208,24 @@ public final class LockedCommand implements ExternalCommandRunner {
     atEnd.push(action);
   }
 
-  /** Cancels an operation if it is waiting for a lock. */
-  public static void cancelLockWait(String operation) {
-    for (Thread thread : WAITING.keySet()) {
-      WAITING.computeIfPresent(
-          thread, (it, waits) -> waits.equals(operation) ? interrupt(it) : waits);
-    }
-  }
-
-  /**
-   * Interrupts a thread that waits for a lock. Always returns null, so that {@code
-   * computeIfPresent} removes the thread from {@link #WAITING}.
-   */
-  private static String interrupt(Thread thread) {
-    thread.interrupt();
-    return null;
-  }
-
   @Override
   public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
     String key = UUID.randomUUID().toString();
     try {
-      needed.forEach(this::take);
+      Configuration conf = session.sessionState().newHadoopConf();
+      for (String table : needed.keySet()) {
+        ClusterLock lock =
+            ClusterLock.take(
+                table,
+                needed.get(table),
+                TableSettings.sharesCatalog() ? () -> lockFolder(table) : null,
+                conf);
+        runAfterStatement(lock::close);
+        held.add(lock);
+      }
       RUNNING.put(key, this);
       session.sparkContext().setLocalProperty(PROPERTY, key);
-      run();
+      run(conf);
       return new String[0];
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
@@ -235,20 +239,23 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
   }
 
-  private void run() throws IOException {
+  private void run(Configuration conf) throws IOException {
     if (!needed.isEmpty()) {
       checkTablesAreUnchanged();
     }
-    Configuration conf = session.sessionState().newHadoopConf();
-    Map<TableIdentifier, Path> folders = TableSettings.keepsFileLists() ? folders() : Map.of();
+    Map<TableIdentifier, Path> folders = folders();
     Set<Path> changed = new HashSet<>(folders.values());
     for (Path folder : changedFolders) {
       changed.add(folder.getFileSystem(conf).makeQualified(folder));
     }
     removeFilesOfDeadWriters(conf);
-    checkLocks();
-    runAfterStatement(
-        () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
+    if (publishesAtOnce) {
+      beginPublishing();
+    }
+    if (TableVersions.hasVersionFiles()) {
+      runAfterStatement(
+          () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
+    }
     TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
   }
 
@@ -269,7 +276,7 @@ public final class LockedCommand implements ExternalCommandRunner {
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
-        checkLocks();
+        beginPublishing();
         LOG.warn("removing {}: it has only the files of writes that have not ended", folder);
         fs.delete(folder, true);
       }
@@ -330,26 +337,6 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Takes a lock, first on this server and then among all servers. The wait ends if the operation
-   * is cancelled.
-   */
-  private void take(String name, boolean isExclusive) {
-    TableLocks.Handle handle = TABLES.newHandle(name, isExclusive);
-    await(
-        () -> {
-          handle.takeUnlessInterrupted();
-          runAfterStatement(handle::release);
-          if (TableSettings.sharesCatalog()) {
-            Path folder = lockFolder(name);
-            FileSystem fs = folder.getFileSystem(session.sessionState().newHadoopConf());
-            FileSystemLock lock = FileSystemLock.take(name, fs, folder, isExclusive);
-            runAfterStatement(lock::release);
-            held.add(lock);
-          }
-        });
-  }
-
-  /**
    * Returns the folder for the files of a lock. It lies under the default schema's folder, because
    * all servers know that location.
    */
@@ -360,34 +347,5 @@ public final class LockedCommand implements ExternalCommandRunner {
       name = UUID.nameUUIDFromBytes(lock.getBytes(StandardCharsets.UTF_8)).toString();
     }
     return new Path(schema, "_libra/turns/" + name);
-  }
-
-  private interface Wait {
-    void run() throws IOException, InterruptedException;
-  }
-
-  /** Runs a blocking action, and lets {@link #cancelLockWait} interrupt it. */
-  private static void await(Wait wait) {
-    Thread thread = Thread.currentThread();
-    String operation = DriverContext.operationId();
-    WAITING.put(thread, operation);
-    Exception failure = null;
-    try {
-      wait.run();
-    } catch (IOException | InterruptedException error) {
-      failure = error;
-    }
-    boolean isCancelled = WAITING.remove(thread) == null;
-    if (isCancelled) {
-      // Clear the thread's interrupt flag. It is still set if the cancellation came just after the
-      // wait had ended.
-      Thread.interrupted();
-      // Fail like a cancelled job, so that Libra knows that nothing was written.
-      throw Errors.throwUnchecked(
-          SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, operation));
-    }
-    if (failure != null) {
-      throw Errors.throwUnchecked(failure);
-    }
   }
 }

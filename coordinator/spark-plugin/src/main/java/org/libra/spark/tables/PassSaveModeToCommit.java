@@ -34,6 +34,8 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   /** The write option that carries the folder of the static partitions, relative to the table. */
   private static final String PARTITION_OPTION = "libra.static-partitions";
 
+  private static final String HAS_PARTITIONS_OPTION = "libra.has-partitions";
+
   private final SparkSession session;
 
   public PassSaveModeToCommit(SparkSession session) {
@@ -46,6 +48,11 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
    */
   public static SaveMode saveModeOf(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
+  }
+
+  /** Returns false if the job is known to write no partition folders. */
+  public static boolean mayHavePartitions(Configuration job) {
+    return job.getBoolean(HAS_PARTITIONS_OPTION, true);
   }
 
   /** Returns the folder that an overwrite replaces: that of its static partitions, or the table. */
@@ -87,7 +94,11 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
         write.partitionColumns(),
         write.bucketSpec(),
         write.fileFormat(),
-        (Map<String, String>) options.updated(PARTITION_OPTION, partitions.toString()),
+        (Map<String, String>)
+            options
+                .updated(PARTITION_OPTION, partitions.toString())
+                .updated(
+                    HAS_PARTITIONS_OPTION, String.valueOf(write.partitionColumns().nonEmpty())),
         write.query(),
         isBlockedByUnfinishedJobs(write) ? SaveMode.Append : write.mode(),
         write.catalogTable(),

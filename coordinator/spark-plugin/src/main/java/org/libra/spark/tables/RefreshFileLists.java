@@ -3,6 +3,7 @@ package org.libra.spark.tables;
 import com.google.common.collect.MapMaker;
 import java.io.IOException;
 import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -111,9 +112,9 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
       return node;
     }
     Version version = TableVersions.of(node, session);
-    // Tie the file list to the table's version only if that version existed before the operation
+    // Tie the file list to the table's version only if that version existed before the analysis
     // began. A newer version may come from a write that ended after Spark listed the files.
-    if (version != null && version.isOlderThan(DriverContext.operationStartNanos())) {
+    if (version != null && InvalidateStaleTables.isOlderThanAnalysis(version)) {
       FIRST_VERSION.put(list, version.name());
       LISTED_FOR.putIfAbsent(list, version.name());
     } else {
@@ -160,11 +161,11 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     CatalogTable table = tableOf(node);
     // The stack is inspected, because catalog.refreshTable has no node in the plan.
     if (table != null && TableSettings.keepsFileLists() && CallStack.isInRefreshTable()) {
-      // Versions are always at the default location. Others may still know the table there, also
-      // if it has moved.
-      Path folder = new Path(session.sessionState().catalog().defaultTablePath(table.identifier()));
-      TableVersions.runAndBumpVersions(
-          Set.of(folder), session.sessionState().newHadoopConf(), () -> {});
+      // Others may still know the table at its default location, also if it has moved.
+      Set<Path> folders = new HashSet<>();
+      folders.add(new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
+      table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));
+      TableVersions.runAndBumpVersions(folders, session.sessionState().newHadoopConf(), () -> {});
     }
   }
 

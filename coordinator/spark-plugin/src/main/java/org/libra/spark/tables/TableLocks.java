@@ -47,16 +47,7 @@ public final class TableLocks {
     }
 
     @SuppressWarnings("try")
-    public void take() {
-      try (OperationTracker.LockWaitScope wait =
-          OperationTracker.beginLockWait(name, () -> table.holders)) {
-        lock().lock();
-      }
-      table.holders.add(operation);
-    }
-
-    @SuppressWarnings("try")
-    void takeUnlessInterrupted() throws InterruptedException {
+    void take() throws InterruptedException {
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(name, () -> table.holders)) {
         lock().lockInterruptibly();

@@ -3,6 +3,7 @@ package org.libra.spark.tables;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.compat.DeltaLogStore;
 import scala.Tuple2;
 
 /**
@@ -23,10 +24,20 @@ public final class TableSettings {
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
   /** The setting for the class that moves the files of an INSERT into their table. */
-  static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
+  public static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
 
   static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
 
+  /**
+   * The commit protocol for object stores. Spark chooses it by itself if {@code spark-hadoop-cloud}
+   * is on the class path.
+   */
+  public static final String CLOUD_PROTOCOL =
+      "org.apache.spark.internal.io.cloud.PathOutputCommitProtocol";
+
+  public static final String ICEBERG_PACKAGE = "org.apache.iceberg.spark.";
+
+  private static volatile boolean usesCloudCommitters;
   private static volatile String commitProtocol;
   private static volatile boolean commitsWrites;
   private static volatile boolean keepsFileLists;
@@ -44,21 +55,30 @@ public final class TableSettings {
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
+  public static boolean isConfigured() {
+    return commitProtocol != null;
+  }
+
   /** Returns whether this server uses the plug-in's commit protocol. */
-  static boolean commitsWrites() {
+  public static boolean commitsWrites() {
     return commitsWrites;
   }
 
   /** Returns whether a table's file list is cached until the next write to the table. */
-  static boolean keepsFileLists() {
+  public static boolean keepsFileLists() {
     return keepsFileLists;
   }
 
   /**
    * Returns whether this server uses a remote Hive metastore, which other Spark servers may share.
    */
-  static boolean sharesCatalog() {
+  public static boolean sharesCatalog() {
     return sharesCatalog;
+  }
+
+  /** Returns whether the plug-in's commit protocol stands in for {@link #CLOUD_PROTOCOL}. */
+  public static boolean usesCloudCommitters() {
+    return usesCloudCommitters;
   }
 
   /** Returns the class name of the plug-in's commit protocol for writes. */
@@ -73,6 +93,7 @@ public final class TableSettings {
   public static void configure(SparkContext context, Class<?> forWrites, Class<?> forStreams) {
     SparkConf conf = context.conf();
     commitProtocol = forWrites.getName();
+    usesCloudCommitters |= conf.get(COMMIT_PROTOCOL, "").strip().equals(CLOUD_PROTOCOL);
     replaceDefault(conf, COMMIT_PROTOCOL, commitProtocol);
     replaceDefault(conf, STREAM_COMMIT_PROTOCOL, forStreams.getName());
     commitsWrites = conf.get(COMMIT_PROTOCOL).equals(commitProtocol);
@@ -81,6 +102,7 @@ public final class TableSettings {
       conf.setIfMissing(KEPT_FILE_LISTS, "0");
     }
     refreshIcebergTables(conf);
+    DeltaLogStore.install(conf, DeltaCommits::beforeWrite);
     sharesCatalog =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
@@ -98,7 +120,7 @@ public final class TableSettings {
    */
   private static void refreshIcebergTables(SparkConf conf) {
     for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
-      if (setting._2().startsWith("org.apache.iceberg.spark.")) {
+      if (setting._2().startsWith(ICEBERG_PACKAGE)) {
         conf.setIfMissing("spark.sql.catalog." + setting._1() + ".cache-enabled", "false");
       }
     }

@@ -17,17 +17,25 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.cancel.LockWaits;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.locks.FolderVersions;
+import org.libra.spark.locks.LockPlace;
+import org.libra.spark.locks.RegistryClient;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
  * Reads and changes table versions. A version is a token that changes with each write, and so
- * invalidates cached file lists. {@link TableVersionFiles} stores it.
+ * invalidates cached file lists. Libra's registry stores it, and {@link TableVersionFiles} does for
+ * older plug-ins.
  */
 public final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
@@ -68,21 +76,41 @@ public final class TableVersions {
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
-    if (folder == null) {
+    LockPlace place = LockPlace.current();
+    if (folder == null || !place.seesAllWriters()) {
       return null;
     }
     try {
-      String name = TableVersionFiles.version(folder, session.sessionState().newHadoopConf());
-      if (name.isEmpty()) {
-        return null;
+      String name = "";
+      long since = 0;
+      if (place.registry() != null) {
+        FolderVersions.Version inRegistry =
+            place
+                .registry()
+                .versionOf(Folders.registryName(folder), DriverContext.operationStartNanos());
+        if (inRegistry == null) {
+          return null;
+        }
+        name = inRegistry.registryId() + "-" + inRegistry.number();
+        since = inRegistry.learnedAt();
+      }
+      if (place.hasFiles()) {
+        String inFiles = TableVersionFiles.version(folder, session.sessionState().newHadoopConf());
+        if (inFiles.isEmpty()) {
+          return null;
+        }
+        name += inFiles;
+        since = System.nanoTime();
       }
       Version version = SEEN.getIfPresent(folder);
       if (version == null || !version.name().equals(name)) {
         TableIdentifier table = ((LogicalRelation) node).catalogTable().get().identifier();
-        version = new Version(name, System.nanoTime(), hasAllFilesIn(folder, table, session));
+        version = new Version(name, since, hasAllFilesIn(folder, table, session));
         SEEN.put(folder, version);
       }
       return version.coversAllFiles() ? version : null;
+    } catch (InterruptedException cancelled) {
+      throw Errors.throwUnchecked(cancelled);
     } catch (Exception error) {
       LOG.debug("the files of {} are listed for each statement", folder, error);
       return null;
@@ -101,11 +129,9 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // Return null for the output folder of a streaming query. It needs no version, because the
-    // sink's metadata log lists its files.
-    return list instanceof MetadataLogFileIndex || list.rootPaths().size() != 1
-        ? null
-        : list.rootPaths().head();
+    // Table formats and the output of streaming queries have logs that list their files.
+    boolean isListed = list instanceof InMemoryFileIndex || list instanceof CatalogFileIndex;
+    return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
 
   private static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
@@ -125,19 +151,40 @@ public final class TableVersions {
    * Runs an action that changes files in these folders, and gives the affected tables new versions.
    */
   public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
-    Change noted = new Change(TableSettings.keepsFileLists() ? folders : Set.of(), conf);
+    Change noted = new Change(hasVersionFiles() ? folders : Set.of(), conf);
+    RegistryClient registry = LockPlace.current().registry();
+    RegistryClient.Lock announced = null;
     try {
+      if (registry != null && !folders.isEmpty()) {
+        List<String> names = new ArrayList<>();
+        for (Path folder : folders) {
+          names.add(
+              Folders.registryName(
+                  folder.toUri().getScheme() == null
+                      ? folder.getFileSystem(conf).makeQualified(folder)
+                      : folder));
+        }
+        announced = registry.announceChanges(names);
+        LockWaits.await(announced::awaitGrant);
+      }
       noted.begin();
       change.run();
     } catch (IOException error) {
       throw new UncheckedIOException(error);
     } finally {
+      if (announced != null) {
+        announced.release();
+      }
       noted.end();
       CHANGES.incrementAndGet();
     }
   }
 
-  /** Marks tables as changing while their files are moved or deleted. */
+  static boolean hasVersionFiles() {
+    return TableSettings.keepsFileLists() && LockPlace.current().hasFiles();
+  }
+
+  /** Marks tables as changing, in their version files, while their files are moved or deleted. */
   static final class Change {
     private final Set<Path> folders;
     private final Configuration conf;

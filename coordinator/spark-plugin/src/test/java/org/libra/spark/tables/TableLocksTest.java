@@ -26,7 +26,7 @@ class TableLocksTest {
     return statement.submit(
         () -> {
           TableLocks.Handle handle = locks.newHandle(table, isExclusive);
-          handle.takeUnlessInterrupted();
+          handle.take();
           handle.release();
           return null;
         });

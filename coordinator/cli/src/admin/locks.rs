@@ -1,0 +1,78 @@
+//! `libra admin locks …`.
+
+use chrono::{DateTime, Utc};
+use clap::Subcommand;
+use libra_proto::admin::{ListLocksRequest, ListLocksResponse, ReleaseLocksRequest, TableLock};
+
+use super::arguments::{SureArguments, WatchArguments};
+use super::client::{Client, call};
+use super::confirm::confirm;
+use super::error::AdminError;
+use crate::output::{Cell, Change, Page, Printable, Sink, state, watch};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum LocksCommand {
+    /// Lists who holds the locks of tables, and who waits.
+    List(WatchArguments),
+    /// Frees the locks of a Spark server or a batch that has died during a commit.
+    ///
+    /// A server that starts again at the same address frees them by itself.
+    Release {
+        /// An endpoint or a batch, as `locks list` shows it.
+        owner: String,
+        #[command(flatten)]
+        sure: SureArguments,
+    },
+}
+
+/// Runs a command for locks.
+pub(super) async fn locks(
+    client: &mut Client,
+    sink: &Sink,
+    command: LocksCommand,
+) -> Result<(), AdminError> {
+    match command {
+        LocksCommand::List(every) => {
+            let request = ListLocksRequest {};
+            let read = async || call!(client, "list locks", list_locks(request));
+            watch(sink, every.every, "libra admin locks list", read).await
+        }
+        LocksCommand::Release { owner, sure } => {
+            let action = format!("release the locks of {owner}");
+            let consequence = "If its process is only paused or cut off, it can delete the rows of the next writer.";
+            confirm(sure.yes, &action, consequence)?;
+            let request = ReleaseLocksRequest {
+                owner: owner.clone(),
+            };
+            let changed = call!(client, &action, release_locks(request))?.changed;
+            let done = if changed {
+                format!("the locks of {owner} were released; its last write may be incomplete")
+            } else {
+                format!("{owner} has no locks: nothing was changed")
+            };
+            sink.show(&Change::new(done, changed, ()))
+        }
+    }
+}
+
+impl Printable for ListLocksResponse {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        let row = |lock: &TableLock| {
+            let mode = if lock.exclusive {
+                "exclusive"
+            } else {
+                "shared"
+            };
+            let answers = if lock.owner_is_silent { "no" } else { "yes" };
+            vec![
+                ("LOCK", Cell::text(&lock.name)),
+                ("MODE", Cell::key(mode)),
+                ("STATE", state(lock.state())),
+                ("OWNER", Cell::key(&lock.owner)),
+                ("ANSWERS", Cell::key(answers)),
+                ("STATEMENT", Cell::key(&lock.job_id)),
+            ]
+        };
+        Page::default().grid("no locks", self.locks.iter().map(row))
+    }
+}

@@ -1,0 +1,67 @@
+//! `/spark`: which promises hold on each Spark server, and the locks of tables.
+
+use axum::response::Response;
+use libra_proto::admin::{LockState, Promise, PromiseState, TableLock};
+use maud::{Markup, html};
+
+use super::page::Visit;
+use super::parts;
+use crate::problem::Problem;
+
+pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
+    visit.head.read_query(&[]).finish()?;
+    let service = visit.api.service();
+    let locks = service.locks(&visit.caller).await?;
+    let promises = service.promises(&visit.caller).await?;
+    let content = html! {
+        h1 { "Spark" }
+        p.muted { "Which promises hold on each server, with its committer, file systems and table formats." }
+        @for of_server in promises.chunk_by(|one, other| one.server == other.server) {
+            section {
+                h2 { (of_server[0].server) }
+                table {
+                    (parts::head(&[("Promise", ""), ("State", ""), ("Why", ""), ("What to do", "")]))
+                    tbody { @for promise in of_server { (promise_row(promise)) } }
+                }
+            }
+        }
+        section {
+            h2 { "Locks of tables" }
+            @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
+                table {
+                    (parts::head(&[("Table or folder", ""), ("State", ""), ("Owner", ""), ("Statement", "")]))
+                    tbody { @for lock in &locks { (lock_row(lock)) } }
+                }
+            }
+        }
+    };
+    Ok(visit.page("Spark", "/spark", &content))
+}
+
+fn promise_row(promise: &Promise) -> Markup {
+    let state = match promise.state() {
+        PromiseState::Holds => "holds",
+        PromiseState::Limited => "limited",
+        PromiseState::Off => "off",
+        PromiseState::Unspecified => "unknown",
+    };
+    html! {
+        tr { td { (promise.promise) } td { (parts::state(state)) } td { (promise.reason) } td { (promise.cure) } }
+    }
+}
+
+fn lock_row(lock: &TableLock) -> Markup {
+    let state = match lock.state() {
+        LockState::Waiting | LockState::Unspecified => "waiting",
+        LockState::Held => "held",
+        LockState::Publishing => "publishing",
+    };
+    html! {
+        tr {
+            td { (lock.name) }
+            td { (parts::state(state)) }
+            td { (lock.owner) @if lock.owner_is_silent { b { " does not answer" } } }
+            td { @if !lock.job_id.is_empty() { a href={ "/statements/" (lock.job_id) } { (lock.job_id) } } }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Use cases: Spark takes the locks of tables, and operators list and free them.
+
+use libra_proto::admin::{LockState, TableLock};
+use libra_proto::registry::{FreeLocks, Lock, LockOwner, SyncLocks, command};
+use libra_proto::types::{JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
+use libra_raft::registry::Registry;
+use tokio::time::Instant;
+
+use crate::{BackgroundService, Caller, Service, ServiceError};
+
+impl Service {
+    /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
+    /// `owner` says which process has sent it.
+    pub(crate) async fn sync_locks(
+        &self,
+        caller: &Caller,
+        owner: LockOwner,
+        report: &LockReport,
+    ) -> Result<LockAnswer, ServiceError> {
+        self.read_index(caller).await?;
+        // Readers only ask for versions, and waiters repeat their reports. Neither needs a commit.
+        let has_news = self.view(|registry| match registry.lock_owner(&owner.process) {
+            Some(known) if known.sequence >= report.sequence => false,
+            known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
+        });
+        let process = owner.process.clone();
+        if has_news {
+            let owner = Some(LockOwner {
+                sequence: report.sequence,
+                locks: report.locks.clone(),
+                ..owner
+            });
+            self.propose(caller, command::Kind::SyncLocks(SyncLocks { owner }))
+                .await?;
+        }
+        let answer = self.view(|registry| registry.lock_answer(&process, report));
+        answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))
+    }
+
+    /// Returns all locks of tables, the oldest first.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
+    pub async fn locks(&self, caller: &Caller) -> Result<Vec<TableLock>, ServiceError> {
+        caller.may_observe()?;
+        self.catch_up(caller).await?;
+        let now_ms = self.now_ms();
+        Ok(self.view(|registry| {
+            let mut locks: Vec<_> = registry.locks().collect();
+            locks.retain(|(_, lock)| !lock.name.is_empty());
+            locks.sort_by_key(|(_, lock)| lock.ticket);
+            let shown = |(owner, lock)| shown(registry, owner, lock, now_ms);
+            locks.into_iter().map(shown).collect()
+        }))
+    }
+
+    /// Frees the locks of an endpoint or a batch whose process has died. Returns whether it had some.
+    ///
+    /// # Errors
+    /// When the process still renews its locks, the caller is no admin, or there is no leader.
+    pub async fn release_locks(&self, caller: &Caller, server: &str) -> Result<bool, ServiceError> {
+        caller.may_administer()?;
+        self.read_index(caller).await?;
+        let now_ms = self.now_ms();
+        let (silent, alive): (Vec<_>, Vec<_>) = self.view(|registry| {
+            let owners = registry
+                .lock_owners()
+                .filter(|it| it.server == server && !it.locks.is_empty());
+            owners.cloned().partition(|it| is_silent(it, now_ms))
+        });
+        if silent.is_empty() && !alive.is_empty() {
+            let allowed = format!(
+                "an owner that has not renewed its locks for {LOCK_TIMEOUT:?}; this one may still write"
+            );
+            return Err(ServiceError::invalid("owner", server, allowed));
+        }
+        for owner in &silent {
+            self.propose(caller, free_command(owner, None)).await?;
+        }
+        Ok(!silent.is_empty())
+    }
+}
+
+impl BackgroundService {
+    /// Commits the locks that a Spark server has reported, and returns the answer for it.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn sync_locks(
+        &self,
+        owner: LockOwner,
+        report: &LockReport,
+    ) -> Result<LockAnswer, ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.0.sync_locks(&caller, owner, report).await
+    }
+
+    /// Frees the locks of a process that has ended. With `silent_since`, only those under which it does not publish.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn free_locks(
+        &self,
+        owner: &LockOwner,
+        silent_since: Option<u64>,
+    ) -> Result<(), ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.propose(&caller, free_command(owner, silent_since))
+            .await?;
+        if !owner.locks.is_empty() {
+            let has_ended = silent_since.is_none();
+            tracing::warn!(
+                owner = owner.server,
+                has_ended,
+                "Spark has lost locks of tables"
+            );
+        }
+        Ok(())
+    }
+}
+
+fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {
+    let process = owner.process.clone();
+    command::Kind::FreeLocks(FreeLocks {
+        process,
+        silent_since,
+    })
+}
+
+fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
+    u128::from(now_ms.saturating_sub(owner.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
+}
+
+fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: u64) -> TableLock {
+    let state = match registry.locks_before(lock).next() {
+        Some(_) => LockState::Waiting,
+        None if lock.is_publishing => LockState::Publishing,
+        None => LockState::Held,
+    };
+    let jobs = registry.jobs_of_operations(std::slice::from_ref(&lock.operation));
+    TableLock {
+        name: lock.name.clone(),
+        exclusive: lock.is_exclusive,
+        state: state.into(),
+        owner: owner.server.clone(),
+        job_id: jobs.first().map(JobId::to_string).unwrap_or_default(),
+        owner_is_silent: is_silent(owner, now_ms),
+    }
+}
+
+/// Says which server or batch has the lock that an operation waits for. Empty if it waits for none in the registry.
+pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
+    let own = registry.locks().filter(|(_, it)| it.operation == operation);
+    let before = own.flat_map(|(_, lock)| registry.locks_before(lock));
+    match before.min_by_key(|(_, lock)| lock.ticket) {
+        None => String::new(),
+        // The waiter renews its own lock, so the clock of the registry moves.
+        Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
+            "{} has the lock and does not answer. An operator can help: libra admin doctor",
+            owner.server
+        ),
+        Some((owner, _)) => format!("{} has the lock", owner.server),
+    }
+}

@@ -1,0 +1,96 @@
+//! Use case: which of Libra's promises hold on each Spark server (invariant I17 in `ARCHITECTURE.md`).
+
+use futures::future::join_all;
+use libra_actors::spark::{Client, ClientOptions, PromiseReport};
+use libra_proto::admin::{Promise, PromiseState};
+use libra_proto::types::BatchId;
+
+use crate::{Caller, Service, ServiceError};
+
+impl Service {
+    /// Asks all Spark servers and applications which promises hold there. This takes up to 6 s.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer.
+    pub async fn promises(&self, caller: &Caller) -> Result<Vec<Promise>, ServiceError> {
+        caller.may_observe()?;
+        let answers = self
+            .all_servers()
+            .into_iter()
+            .map(|(server, client)| async move {
+                let is_down = self.options().endpoints.refuses_connections(&server);
+                let reports = if is_down {
+                    None
+                } else {
+                    client.promises().await.ok()
+                };
+                let reports = match reports {
+                    Some(Some(reports)) => reports,
+                    Some(None) => unknown(
+                        "it has no plug-in, or an older one",
+                        "start Spark with the plug-in of this release (coordinator/spark-plugin)",
+                    ),
+                    None => unknown("it does not answer", "check that Spark runs there"),
+                };
+                reports.into_iter().map(move |report| Promise {
+                    server: server.clone(),
+                    promise: report.promise,
+                    state: report.state.into(),
+                    reason: report.reason,
+                    cure: report.cure,
+                })
+            });
+        Ok(join_all(answers).await.into_iter().flatten().collect())
+    }
+
+    /// Refuses to give up the lock files while a server or batch may know no other locks.
+    pub(crate) async fn check_no_old_plugins(&self) -> Result<(), ServiceError> {
+        let answers = self
+            .all_servers()
+            .into_iter()
+            .map(|(server, client)| async move {
+                match client.has_old_plugin().await {
+                    Ok(is_old) => is_old.then(|| format!("{server} has an older plug-in")),
+                    Err(_) => Some(format!("{server} does not answer")),
+                }
+            });
+        let mut reasons: Vec<String> = join_all(answers).await.into_iter().flatten().collect();
+        self.view(|registry| {
+            let running = registry.unfinished_batches();
+            let old = running.filter(|it| it.driver.as_ref().is_some_and(|it| !it.takes_locks));
+            reasons.extend(
+                old.map(|it| format!("{} runs, which locks only in files", BatchId(it.batch))),
+            );
+        });
+        if reasons.is_empty() {
+            return Ok(());
+        }
+        let allowed = format!("files, while {}", reasons.join(", and "));
+        Err(ServiceError::invalid("table-locks", "registry", allowed))
+    }
+
+    /// The endpoints and applications that can run statements, with their names.
+    fn all_servers(&self) -> Vec<(String, Client)> {
+        let endpoints = &self.options().endpoints;
+        let mut names = if self.config().launches() {
+            endpoints.in_use()
+        } else {
+            endpoints.names()
+        };
+        names.extend(endpoints.ready_applications().into_iter().map(|it| it.0));
+        let client = |name: String| {
+            let endpoint = endpoints.of_session(&name).ok()??;
+            Some((name, Client::new(&endpoint, ClientOptions::default()).ok()?))
+        };
+        names.into_iter().filter_map(client).collect()
+    }
+}
+
+fn unknown(reason: &str, cure: &str) -> Vec<PromiseReport> {
+    vec![PromiseReport {
+        promise: "All promises about tables".to_owned(),
+        state: PromiseState::Unspecified,
+        reason: reason.to_owned(),
+        cure: cure.to_owned(),
+    }]
+}

@@ -1,0 +1,156 @@
+package org.libra.spark.calls;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.tables.Committers;
+import org.libra.spark.tables.TableSettings;
+import scala.Tuple2;
+
+/**
+ * Finds out which of Libra's promises hold on this server, from its settings and from the writes
+ * that it has seen.
+ */
+final class Promises {
+  private static final String WRITERS = "Two writers lose no rows";
+  private static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
+  private static final String CANCEL = "A cancelled write has written nothing";
+  private static final String FRESH = "A read sees the last write";
+  private static final String WHOLE = "A read sees all of a write or none";
+
+  private final List<PromiseReport> reports = new ArrayList<>();
+
+  private Promises() {}
+
+  /**
+   * Returns one report for each promise that holds, and one for each reason why a promise does not.
+   */
+  static List<PromiseReport> check(SparkContext context) {
+    if (!TableSettings.isConfigured()) {
+      return List.of(
+          new PromiseReport(
+              WRITERS,
+              "limited",
+              "it has not opened a session yet, so its settings are not checked",
+              "ask again in some seconds"));
+    }
+    Promises promises = new Promises();
+    promises.checkCommitters(context.conf());
+    promises.checkTableFormats(context.conf());
+    promises.checkReads(context.conf());
+    List<PromiseReport> all = new ArrayList<>();
+    for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, FRESH, WHOLE)) {
+      List<PromiseReport> limits =
+          promises.reports.stream().filter(it -> it.promise().equals(promise)).toList();
+      all.addAll(limits.isEmpty() ? List.of(new PromiseReport(promise, "holds", "", "")) : limits);
+    }
+    return all;
+  }
+
+  private void checkCommitters(SparkConf conf) {
+    if (!TableSettings.commitsWrites()) {
+      String key = TableSettings.COMMIT_PROTOCOL;
+      add(
+          "off",
+          "the plug-in does not commit tables of files, because " + key + " is " + conf.get(key),
+          "remove that setting, or use Delta Lake or Iceberg",
+          WRITERS,
+          OVERWRITE,
+          CANCEL);
+      return;
+    }
+    Set<String> unknown = new TreeSet<>(Committers.unknownInUse());
+    for (String key :
+        List.of("spark.sql.parquet.output.committer.class", Committers.CLASS_SETTING)) {
+      conf.getOption(key).filterNot(Committers::isKnown).foreach(unknown::add);
+    }
+    if (!unknown.isEmpty()) {
+      add(
+          "off",
+          "writes with the committer " + String.join(" or ", unknown) + " work as in plain Spark",
+          "use Hadoop's default committer or one of s3a, or use Delta Lake or Iceberg",
+          WRITERS,
+          OVERWRITE,
+          CANCEL);
+    }
+    if (TableSettings.usesCloudCommitters()) {
+      add(
+          "limited",
+          "spark-hadoop-cloud chooses the committers of s3a, and the plug-in keeps their jobs from"
+              + " aborting each other's uploads. So the uploads of a killed job stay in the bucket",
+          "give the bucket a lifecycle rule that aborts incomplete uploads after some days",
+          WRITERS);
+    }
+  }
+
+  private void checkTableFormats(SparkConf conf) {
+    if (DeltaLogStore.problem() != null) {
+      String reason =
+          "the plug-in does not see the commits of Delta tables, because "
+              + DeltaLogStore.problem();
+      add(
+          "limited",
+          reason,
+          "make sure that this log store is safe with several drivers, or remove the setting",
+          WRITERS);
+      add(
+          "limited",
+          reason,
+          "look at the table's history if a cancelled write ends with LIBRA_OUTCOME_UNKNOWN",
+          CANCEL);
+    }
+    for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
+      if (!setting._2().startsWith(TableSettings.ICEBERG_PACKAGE)) {
+        continue;
+      }
+      String key = "spark.sql.catalog." + setting._1();
+      if (conf.get(key + ".cache-enabled", "").equalsIgnoreCase("true")) {
+        add(
+            "off",
+            "sessions keep the tables of the Iceberg catalog " + setting._1(),
+            "remove " + key + ".cache-enabled",
+            FRESH);
+      }
+      if (conf.get(key + ".type", "").equalsIgnoreCase("hadoop")
+          && !conf.get(key + ".warehouse", "").startsWith("hdfs:")
+          && !conf.contains(key + ".lock-impl")) {
+        add(
+            "off",
+            "the Iceberg catalog "
+                + setting._1()
+                + " commits by renaming a file, which only HDFS does safely for several servers",
+            "set " + key + ".type to rest, hive or jdbc",
+            WRITERS);
+      }
+    }
+  }
+
+  private void checkReads(SparkConf conf) {
+    if (TableSettings.keepsFileLists()) {
+      add(
+          "limited",
+          "with spark.libra.allWritersUsePlugin it misses files that programs outside of this"
+              + " cluster add to managed tables",
+          "nothing, if there are no such programs; otherwise run REFRESH TABLE after them",
+          FRESH);
+    }
+    add(
+        "limited",
+        "a commit to a table of plain files, such as Parquet, moves them one by one. A reader"
+            + " meanwhile gets too few rows, on an object store for minutes",
+        "use Delta Lake or Iceberg for tables that are read while they are written"
+            + " (deploy/docs/lake.md)",
+        WHOLE);
+  }
+
+  private void add(String state, String reason, String cure, String... promises) {
+    for (String promise : promises) {
+      reports.add(new PromiseReport(promise, state, reason, cure));
+    }
+  }
+}

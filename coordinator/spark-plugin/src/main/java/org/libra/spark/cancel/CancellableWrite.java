@@ -1,0 +1,172 @@
+package org.libra.spark.cancel;
+
+import java.lang.ref.WeakReference;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import org.apache.spark.SparkContext$;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.protocol.StoppedWrite;
+
+/**
+ * Decides the race between the commit of a write and its cancellation. If the cancellation is
+ * first, the commit is refused. If the commit is first, the cancellation is ignored, and the
+ * statement succeeds.
+ *
+ * <p>Only operations that consist of one write have such an object. A script must stay cancellable
+ * after its first commit.
+ */
+public final class CancellableWrite {
+  /** What a cancellation finds. */
+  public enum Phase {
+    /** Spark analyses the statement. */
+    PLANNING,
+    /** It runs, and will call {@link #beginCommit} before it changes anything. */
+    ASKS_BEFORE_COMMIT,
+    /** It runs, and commits once after its last job, without asking. Iceberg does so. */
+    COMMITS_AFTER_JOBS,
+    /** It runs, and the coordinator judges it by its text. */
+    OTHER,
+    /** It may have changed something, even if one of its jobs fails. */
+    UNKNOWN,
+    COMMITTING
+  }
+
+  /**
+   * A write that still runs this long after its cancellation hangs outside of a job. Its thread is
+   * then interrupted.
+   */
+  private static final long HANGS_AFTER_NANOS = TimeUnit.SECONDS.toNanos(60);
+
+  private static final Map<String, CancellableWrite> ALL = BoundedMaps.withMaxSize(100_000);
+
+  private final WeakReference<Thread> thread = new WeakReference<>(Thread.currentThread());
+  private final String session = DriverContext.localProperty(DriverContext.SESSION_PROPERTY);
+  private Phase phase = Phase.PLANNING;
+
+  /** The {@link System#nanoTime} of the first cancellation; null if there was none. */
+  private Long cancelledAt;
+
+  private CancellableWrite() {}
+
+  /** Notes that the operation of this thread is a single write. */
+  public static CancellableWrite register() {
+    return ALL.computeIfAbsent(DriverContext.requestId(), id -> new CancellableWrite());
+  }
+
+  /** Returns the write of this thread's operation; null if it is no single write. */
+  public static CancellableWrite current() {
+    return ALL.get(DriverContext.requestId());
+  }
+
+  /**
+   * Ends the planning. Later calls change nothing, because they come from commands inside the
+   * write.
+   */
+  public synchronized void beginRunning(Phase next) {
+    if (phase == Phase.PLANNING) {
+      enter(next);
+    }
+  }
+
+  /** Call this just before a write becomes visible. It throws if the statement was cancelled. */
+  public static void beginCommit() {
+    enterIfRegistered(Phase.COMMITTING);
+  }
+
+  /**
+   * Call this before a write changes its table ahead of its commit. It throws if the statement was
+   * cancelled.
+   */
+  public static void beginEarlyChange() {
+    enterIfRegistered(Phase.UNKNOWN);
+  }
+
+  private static void enterIfRegistered(Phase next) {
+    CancellableWrite write = current();
+    if (write != null) {
+      write.enter(next);
+    }
+  }
+
+  private synchronized void enter(Phase next) {
+    if (phase != Phase.COMMITTING) {
+      if (cancelledAt != null) {
+        throw LockWaits.failAsCancelled();
+      }
+      phase = next;
+    }
+  }
+
+  /**
+   * Cancels any operation as far as that is safe.
+   *
+   * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
+   * @return whether Spark may also interrupt the operation's thread
+   */
+  public static boolean cancel(String operation, boolean onlyJobs) {
+    CancellableWrite write = ALL.get(operation);
+    if (write != null && !write.markCancelled()) {
+      return !write.isEnding();
+    }
+    if (write != null || onlyJobs) {
+      LockWaits.cancel(operation);
+      SparkContext$.MODULE$
+          .getActive()
+          .foreach(
+              context -> {
+                context.cancelJobGroupAndFutureJobs(operation, "the statement was cancelled");
+                return null;
+              });
+    }
+    return !onlyJobs && (write == null || !write.isEnding());
+  }
+
+  /** Returns false if it is too late. */
+  private synchronized boolean markCancelled() {
+    if (cancelledAt == null) {
+      cancelledAt = System.nanoTime();
+    }
+    return phase != Phase.COMMITTING;
+  }
+
+  /** Returns whether a write of this Spark Connect session runs. */
+  public static boolean runsIn(String session) {
+    return List.copyOf(ALL.values()).stream()
+        .anyMatch(write -> session.equals(write.session) && write.isRunning());
+  }
+
+  private boolean isRunning() {
+    Thread running = thread.get();
+    return running != null && running.isAlive();
+  }
+
+  private synchronized boolean isEnding() {
+    return isRunning()
+        && switch (phase) {
+          case COMMITTING -> true;
+          case ASKS_BEFORE_COMMIT, COMMITS_AFTER_JOBS ->
+              cancelledAt != null && System.nanoTime() - cancelledAt < HANGS_AFTER_NANOS;
+          case PLANNING, OTHER, UNKNOWN -> false;
+        };
+  }
+
+  /** Says how far an interrupted operation had come; null if this class cannot tell. */
+  public static StoppedWrite report(String operation) {
+    CancellableWrite write = ALL.get(operation);
+    if (write == null) {
+      return null;
+    }
+    synchronized (write) {
+      // The interrupt may have come another way. The answer must stay true.
+      write.markCancelled();
+      return switch (write.phase) {
+        case PLANNING, ASKS_BEFORE_COMMIT -> new StoppedWrite("before-commit", write.isEnding());
+        case COMMITS_AFTER_JOBS -> new StoppedWrite("commits-after-jobs", write.isEnding());
+        case UNKNOWN, COMMITTING -> new StoppedWrite("may-have-committed", write.isEnding());
+        case OTHER -> null;
+      };
+    }
+  }
+}

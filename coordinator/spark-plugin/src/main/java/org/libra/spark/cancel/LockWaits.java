@@ -1,0 +1,62 @@
+package org.libra.spark.cancel;
+
+import java.io.IOException;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.spark.errors.SparkCoreErrors;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+
+/** Lets a cancellation end the wait for a lock, without interrupting anything else. */
+public final class LockWaits {
+  /** The threads that wait for a lock, each with the id of its operation. */
+  private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
+
+  private LockWaits() {}
+
+  /** An action that blocks until it has a lock. */
+  public interface Wait {
+    void run() throws IOException, InterruptedException;
+  }
+
+  /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
+  public static void await(Wait wait) throws IOException {
+    Thread thread = Thread.currentThread();
+    WAITING.put(thread, DriverContext.operationId());
+    Exception failure = null;
+    try {
+      wait.run();
+    } catch (Exception error) {
+      failure = error;
+    }
+    if (WAITING.remove(thread) == null) {
+      // The interrupt flag is still set if the cancellation came just after the wait had ended.
+      Thread.interrupted();
+      throw failAsCancelled();
+    }
+    if (failure != null) {
+      throw Errors.throwUnchecked(failure);
+    }
+  }
+
+  /** Interrupts the threads of an operation that wait for a lock. */
+  static void cancel(String operation) {
+    for (Thread thread : WAITING.keySet()) {
+      WAITING.computeIfPresent(
+          thread,
+          (it, waits) -> {
+            if (!waits.equals(operation)) {
+              return waits;
+            }
+            it.interrupt();
+            return null;
+          });
+    }
+  }
+
+  /** Throws the error of a cancelled job, which clients and coordinators know. */
+  static RuntimeException failAsCancelled() {
+    return Errors.throwUnchecked(
+        SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, DriverContext.operationId()));
+  }
+}

@@ -1,0 +1,133 @@
+package org.libra.spark.compat;
+
+import java.lang.invoke.MethodHandles;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Function;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkConf;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.util.Utils;
+import org.codehaus.commons.compiler.CompileException;
+import org.codehaus.janino.SimpleCompiler;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Tuple2;
+
+/**
+ * Lets the plug-in run code around each write to the log of a Delta table.
+ *
+ * <p>That takes a subclass of Delta's default log store. The plug-in is built without Delta, and
+ * its class loader may not see Delta's classes. So the subclass is compiled here, with the compiler
+ * that Spark brings.
+ */
+public final class DeltaLogStore {
+  public static final String PACKAGE = "org.apache.spark.sql.delta.";
+
+  private static final Logger LOG = LoggerFactory.getLogger(DeltaLogStore.class);
+  private static final String DEFAULT_CLASS = PACKAGE + "storage.DelegatingLogStore";
+  private static final String OWN_CLASS = PACKAGE + "storage.LibraLogStore";
+
+  /**
+   * Without the prefix {@code spark.} this setting stays in the driver. Executors only read the
+   * log.
+   */
+  private static final String SETTING = "delta.logStore.class";
+
+  private static final Set<String> COMMANDS_WITH_ONE_COMMIT =
+      Set.of(
+          "DeleteCommand",
+          "DeltaDynamicPartitionOverwriteCommand",
+          "MergeIntoCommand",
+          "RestoreTableCommand",
+          "UpdateCommand");
+
+  private static final String SOURCE =
+      """
+      package org.apache.spark.sql.delta.storage;
+
+      import org.apache.hadoop.conf.Configuration;
+      import org.apache.hadoop.fs.Path;
+      import scala.collection.Iterator;
+
+      public class LibraLogStore extends DelegatingLogStore {
+        public static java.util.function.Function around;
+
+        public LibraLogStore(org.apache.spark.SparkConf unused, Configuration conf) {
+          super(conf);
+        }
+
+        public void write(Path file, Iterator lines, boolean overwrite, Configuration conf) {
+          Runnable after = (Runnable) around.apply(file);
+          try {
+            super.write(file, lines, overwrite, conf);
+          } finally {
+            after.run();
+          }
+        }
+      }
+      """;
+
+  private static boolean isDefined;
+  private static volatile boolean isInstalled;
+  private static volatile String problem;
+
+  private DeltaLogStore() {}
+
+  /**
+   * Makes Delta use the subclass. Does nothing without Delta, or if the operator has chosen another
+   * log store.
+   *
+   * @param around runs before a file of the log is written, and returns what runs afterwards
+   */
+  public static synchronized void install(SparkConf conf, Function<Path, Runnable> around) {
+    try {
+      Class<?> parent = Class.forName(DEFAULT_CLASS, false, Utils.getContextOrSparkClassLoader());
+      List<Tuple2<String, String>> chosen =
+          Arrays.stream(conf.getAll())
+              .filter(it -> it._1().matches("(spark[.])?delta[.]logStore[.](class|.*[.]impl)"))
+              .toList();
+      for (Tuple2<String, String> setting : chosen) {
+        // Old guides name the store for S3, which is the default today.
+        if (!setting._2().matches(".*[.](S3SingleDriver|Delegating|Libra)LogStore")) {
+          problem = setting._1() + " is " + setting._2();
+          return;
+        }
+      }
+      if (!isDefined) {
+        SimpleCompiler compiler = new SimpleCompiler();
+        compiler.setParentClassLoader(parent.getClassLoader());
+        compiler.cook(SOURCE);
+        MethodHandles.privateLookupIn(parent, MethodHandles.lookup())
+            .defineClass(compiler.getBytecodes().get(OWN_CLASS))
+            .getField("around")
+            .set(null, around);
+        isDefined = true;
+      }
+      chosen.forEach(setting -> conf.remove(setting._1()));
+      conf.set(SETTING, OWN_CLASS);
+      isInstalled = true;
+    } catch (ClassNotFoundException noDelta) {
+      LOG.debug("this Spark has no Delta Lake");
+    } catch (CompileException | ReflectiveOperationException | LinkageError error) {
+      problem = "it does not know this release of Delta (" + error + ")";
+      LOG.warn("Libra's plug-in cannot lock the commits of Delta tables", error);
+    }
+  }
+
+  public static boolean isInstalled() {
+    return isInstalled;
+  }
+
+  /** Returns why Delta does not use the subclass; null if it does, or if there is no Delta. */
+  public static String problem() {
+    return problem;
+  }
+
+  /** Returns whether this is a command of Delta that changes its table in a single commit. */
+  public static boolean commitsOnce(LogicalPlan command) {
+    return command.getClass().getName().startsWith(PACKAGE)
+        && COMMANDS_WITH_ONE_COMMIT.contains(command.getClass().getSimpleName());
+  }
+}

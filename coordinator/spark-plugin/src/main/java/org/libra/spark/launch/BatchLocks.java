@@ -1,0 +1,77 @@
+package org.libra.spark.launch;
+
+import java.io.IOException;
+import java.security.GeneralSecurityException;
+import java.util.List;
+import org.libra.spark.locks.LockPlace;
+import org.libra.spark.locks.RegistryClient;
+import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.Report;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Sends the table locks of a batch's program to the coordinators. The program does this itself,
+ * because it can outlive its driver.
+ */
+public final class BatchLocks {
+  private static final Logger LOG = LoggerFactory.getLogger(BatchLocks.class);
+
+  /**
+   * The environment variable with four words: the place of locks, a URL path, a secret and the
+   * coordinators.
+   */
+  private static final String VARIABLE = "SPARK_LIBRA_LOCKS";
+
+  private static final long RETRY_PAUSE_MS = 250;
+
+  private static boolean isStarted;
+
+  private BatchLocks() {}
+
+  /**
+   * Starts the thread that sends the locks. Does nothing if it runs, or if the cluster keeps no
+   * locks yet.
+   */
+  public static synchronized void start() {
+    if (isStarted || System.getenv(VARIABLE) == null) {
+      return;
+    }
+    String[] words = System.getenv(VARIABLE).split(" ");
+    CoordinatorClient coordinators;
+    try {
+      coordinators = new CoordinatorClient(List.of(words[3].split(",")), words[2]);
+    } catch (GeneralSecurityException | IOException error) {
+      throw new IllegalStateException("cannot read the certificates of Libra", error);
+    }
+    LockPlace.setForBatch(words[0]);
+    Thread thread = new Thread(() -> send(coordinators, words[1]), "libra-locks");
+    thread.setDaemon(true);
+    thread.start();
+    isStarted = true;
+  }
+
+  private static void send(CoordinatorClient coordinators, String path) {
+    RegistryClient registry = LockPlace.current().registry();
+    Answer answer = null;
+    boolean isCutOff = false;
+    while (true) {
+      try {
+        Report report = registry.exchange(answer);
+        if (registry.isIdle()) {
+          continue;
+        }
+        answer = coordinators.post(path, report, Answer.class);
+        if (answer == null) {
+          if (!isCutOff) {
+            LOG.warn("no coordinator of Libra answers: writes wait before their commit");
+          }
+          Thread.sleep(RETRY_PAUSE_MS);
+        }
+        isCutOff = answer == null;
+      } catch (InterruptedException error) {
+        LOG.debug("this thread goes on, because no write could commit without it", error);
+      }
+    }
+  }
+}

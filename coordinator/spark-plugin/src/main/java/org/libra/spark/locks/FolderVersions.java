@@ -1,0 +1,73 @@
+package org.libra.spark.locks;
+
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.List;
+import java.util.NavigableMap;
+import java.util.TreeMap;
+import org.libra.spark.protocol.LockMessages.Answer;
+
+/**
+ * This process's copy of the versions that the registry has for folders. Each name of a folder ends
+ * with a slash.
+ */
+public final class FolderVersions {
+  /**
+   * A version of a folder.
+   *
+   * @param learnedAt the {@link System#nanoTime} at which this process first heard of it
+   */
+  public record Version(String registryId, long number, long learnedAt) {}
+
+  private final NavigableMap<String, Version> folders = new TreeMap<>();
+
+  /** The version of all folders that are not listed. */
+  private Version floor;
+
+  private List<String> changing = List.of();
+  private long latest;
+
+  FolderVersions(String registryId) {
+    floor = new Version(registryId, 0, System.nanoTime());
+  }
+
+  long latest() {
+    return latest;
+  }
+
+  void update(Answer answer) {
+    long now = System.nanoTime();
+    long known = latest;
+    answer
+        .versions()
+        .forEach(
+            (folder, number) -> {
+              if (number > known) {
+                folders.put(folder, new Version(floor.registryId(), number, now));
+                latest = Math.max(latest, number);
+              }
+            });
+    if (answer.versionFloor() > floor.number()) {
+      floor = new Version(floor.registryId(), answer.versionFloor(), now);
+      folders.values().removeIf(version -> version.number() <= floor.number());
+    }
+    changing = answer.changing();
+  }
+
+  /**
+   * Returns the newest version of this folder and of those above and below it. Null while one of
+   * them changes.
+   */
+  Version of(String folder) {
+    if (changing.stream().anyMatch(it -> it.startsWith(folder) || folder.startsWith(it))) {
+      return null;
+    }
+    List<Version> all =
+        new ArrayList<>(folders.subMap(folder, folder + Character.MAX_VALUE).values());
+    for (int end = folder.indexOf('/'); end >= 0; end = folder.indexOf('/', end + 1)) {
+      all.add(folders.getOrDefault(folder.substring(0, end + 1), floor));
+    }
+    return Collections.max(all, Comparator.comparingLong(Version::number));
+  }
+}

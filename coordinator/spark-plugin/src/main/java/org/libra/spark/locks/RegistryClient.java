@@ -1,0 +1,248 @@
+package org.libra.spark.locks;
+
+import java.io.IOException;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.protocol.LockMessages;
+import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.QueuedLock;
+import org.libra.spark.protocol.LockMessages.Report;
+
+/**
+ * The locks that this process has in the registry of a Libra cluster, and the versions of folders
+ * there.
+ *
+ * <p>This class sends nothing itself. A coordinator, or a thread of a batch, calls {@link
+ * #exchange} again and again. Each report has all locks, so a lost or repeated message does no
+ * harm.
+ */
+public final class RegistryClient {
+  /** Tells this process from an earlier one at the same address. */
+  private static final String PROCESS = UUID.randomUUID().toString();
+
+  private static final long POLL_NANOS = TimeUnit.SECONDS.toNanos(2);
+  private static final long WAITING_POLL_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
+  private static final long RENEW_NANOS = TimeUnit.SECONDS.toNanos(3);
+
+  /** How long readers and releases wait for an answer. Both are right without one. */
+  private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  private final Set<Lock> locks = new LinkedHashSet<>();
+  private final FolderVersions versions;
+  private long sequence;
+  private long answeredSequence;
+
+  /** The sequence number with which a reader has last asked for versions. */
+  private long askedSequence;
+
+  // These times are values of System.nanoTime.
+  private long changedAt = System.nanoTime();
+  private long askedAt = changedAt - TimeUnit.DAYS.toNanos(1);
+  private long freshAt = askedAt;
+  private long calledAt = askedAt;
+
+  RegistryClient(String registryId) {
+    versions = new FolderVersions(registryId);
+  }
+
+  /**
+   * Takes the answer to an earlier report, and returns the next report. Waits up to two seconds for
+   * a change.
+   *
+   * @param answer null if there is no new answer
+   */
+  public synchronized Report exchange(Answer answer) throws InterruptedException {
+    calledAt = System.nanoTime();
+    // Otherwise the coordinator does not know this process yet, and must hear of it at once.
+    if (answer == null || answer.process().equals(PROCESS)) {
+      if (answer != null && answer.sequence() >= answeredSequence) {
+        accept(answer);
+      }
+      boolean waits = locks.stream().anyMatch(lock -> lock.ticket == 0);
+      await(() -> sequence > answeredSequence, waits ? WAITING_POLL_NANOS : POLL_NANOS);
+    }
+    if (!locks.isEmpty() && System.nanoTime() - changedAt > RENEW_NANOS) {
+      nextSequence();
+    }
+    return new Report(
+        PROCESS, sequence, locks.stream().map(Lock::toMessage).toList(), versions.latest());
+  }
+
+  /** Returns whether this process has nothing to tell the registry. */
+  public synchronized boolean isIdle() {
+    return locks.isEmpty() && sequence == answeredSequence;
+  }
+
+  synchronized boolean isConnected() {
+    return System.nanoTime() - calledAt < 3 * POLL_NANOS;
+  }
+
+  private void accept(Answer answer) {
+    answeredSequence = answer.sequence();
+    versions.update(answer);
+    if (answeredSequence >= askedSequence) {
+      freshAt = askedAt;
+    }
+    for (Lock lock : locks) {
+      if (lock.changedIn <= answeredSequence) {
+        lock.update(
+            answer.locks().stream().filter(it -> it.id() == lock.id).findAny().orElse(null));
+      }
+    }
+    notifyAll();
+  }
+
+  /**
+   * Returns the version of a folder. Null while its files change, or if no coordinator answers in
+   * time.
+   *
+   * @param since a {@link System#nanoTime}; the version covers all writes that had ended by then
+   */
+  public synchronized FolderVersions.Version versionOf(String folder, long since)
+      throws InterruptedException {
+    if (freshAt - since < 0) {
+      // During an outage only the first readers wait.
+      if (answeredSequence < askedSequence && System.nanoTime() - askedAt > ANSWER_NANOS) {
+        return null;
+      }
+      long asked = nextSequence();
+      if (answeredSequence >= askedSequence) {
+        askedSequence = asked;
+        askedAt = System.nanoTime();
+      }
+      if (!await(() -> answeredSequence >= asked, ANSWER_NANOS)) {
+        return null;
+      }
+    }
+    return versions.of(folder);
+  }
+
+  /** Asks for a lock, without waiting. The caller must release it. */
+  public synchronized Lock request(String name, boolean isExclusive) {
+    return new Lock(name, isExclusive, List.of());
+  }
+
+  /**
+   * Asks for a lock that blocks nobody. The folders have no version while it is held, and then a
+   * new one.
+   */
+  public synchronized Lock announceChanges(List<String> folders) {
+    return new Lock("", false, folders);
+  }
+
+  private long nextSequence() {
+    changedAt = System.nanoTime();
+    notifyAll();
+    return ++sequence;
+  }
+
+  private boolean await(BooleanSupplier condition, long nanos) throws InterruptedException {
+    long began = System.nanoTime();
+    for (long left = nanos;
+        left > 0 && !condition.getAsBoolean();
+        left = nanos - (System.nanoTime() - began)) {
+      TimeUnit.NANOSECONDS.timedWait(this, left);
+    }
+    return condition.getAsBoolean();
+  }
+
+  /** A lock in the registry. */
+  public final class Lock {
+    private final long id = nextSequence();
+    private final String operation = DriverContext.requestId();
+    private final String name;
+    private final boolean isExclusive;
+    private final List<String> changes;
+    private boolean isPublishing;
+    private long ticket;
+
+    /** The first sequence number whose report has the present state of this lock. */
+    private long changedIn = id;
+
+    private volatile boolean isLost;
+    private volatile List<String> waitsFor = List.of();
+
+    private Lock(String name, boolean isExclusive, List<String> changes) {
+      this.name = name;
+      this.isExclusive = isExclusive;
+      this.changes = changes;
+      isPublishing = !changes.isEmpty();
+      locks.add(this);
+    }
+
+    private LockMessages.Lock toMessage() {
+      return new LockMessages.Lock(id, name, isExclusive, operation, isPublishing, changes, ticket);
+    }
+
+    private void update(QueuedLock queued) {
+      if (ticket != 0) {
+        isLost |= queued == null || queued.ticket() != ticket;
+      } else if (queued == null) {
+        // This process was silent while it waited. It joins the queue again.
+        changedIn = nextSequence();
+      } else {
+        waitsFor = queued.waitsFor();
+        ticket = waitsFor.isEmpty() ? queued.ticket() : 0;
+      }
+    }
+
+    /** Returns the operations or batches that come first. */
+    public List<String> waitsFor() {
+      return waitsFor;
+    }
+
+    /**
+     * Waits until the lock is held. Without a quorum of coordinators, it waits until there is one.
+     */
+    public void awaitGrant() throws IOException, InterruptedException {
+      synchronized (RegistryClient.this) {
+        await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
+      }
+      checkStillHeld();
+    }
+
+    /**
+     * Waits until the registry has agreed that no timeout frees this lock.
+     *
+     * @throws IOException if the lock is already lost
+     */
+    public void beginPublishing() throws IOException, InterruptedException {
+      synchronized (RegistryClient.this) {
+        if (!isPublishing) {
+          isPublishing = true;
+          changedIn = nextSequence();
+        }
+      }
+      awaitGrant();
+    }
+
+    /** Throws if a coordinator has said that the lock is lost. */
+    public void checkStillHeld() throws IOException {
+      if (isLost) {
+        throw new IOException(
+            "this Spark server has lost its lock on "
+                + name
+                + ": it has not answered for too long");
+      }
+    }
+
+    /** Gives the lock up, whether it is held or not. */
+    public void release() {
+      synchronized (RegistryClient.this) {
+        locks.remove(this);
+        long released = nextSequence();
+        try {
+          // If this process died before the registry has heard of it, the table would stay locked.
+          await(() -> answeredSequence >= released, name.isEmpty() ? 0 : ANSWER_NANOS);
+        } catch (InterruptedException cancelled) {
+          Thread.currentThread().interrupt();
+        }
+      }
+    }
+  }
+}

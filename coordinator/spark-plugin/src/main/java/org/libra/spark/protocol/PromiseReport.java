@@ -1,0 +1,10 @@
+package org.libra.spark.protocol;
+
+/**
+ * Says whether one of Libra's promises holds on this server.
+ *
+ * @param state {@code holds}, {@code limited} or {@code off}
+ * @param reason where the promise does not hold, and why
+ * @param cure what an operator can do about it
+ */
+public record PromiseReport(String promise, String state, String reason, String cure) {}

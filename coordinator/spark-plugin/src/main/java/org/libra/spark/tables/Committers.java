@@ -1,0 +1,74 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.mapreduce.OutputCommitter;
+import org.apache.hadoop.mapreduce.TaskAttemptContext;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitterFactory;
+import org.apache.hadoop.mapreduce.lib.output.PathOutputCommitterFactory;
+import org.apache.parquet.hadoop.ParquetOutputCommitter;
+import org.libra.spark.compat.SparkClasses;
+
+/** Knows Hadoop's committers: the classes that move the files of a job into their table. */
+public final class Committers {
+  /** The setting that names the committer of a job. */
+  public static final String CLASS_SETTING = "spark.sql.sources.outputCommitterClass";
+
+  private static final String S3A_PACKAGE = "org.apache.hadoop.fs.s3a.commit.";
+
+  /** This committer only passes calls on to that of the file system. */
+  private static final String BINDING =
+      "org.apache.spark.internal.io.cloud.BindingParquetOutputCommitter";
+
+  private static final Set<String> UNKNOWN_IN_USE = ConcurrentHashMap.newKeySet();
+
+  private Committers() {}
+
+  /**
+   * Returns the committer that Spark's protocol for object stores would use. Null if the job takes
+   * Hadoop's default committer; the job's settings then name it.
+   *
+   * @param replacesPartitions whether the job is a dynamic overwrite, which the committers of s3a
+   *     cannot do
+   */
+  public static OutputCommitter ofObjectStore(
+      Path table, TaskAttemptContext context, boolean replacesPartitions) throws IOException {
+    Configuration conf = context.getConfiguration();
+    // By default, a job that ends aborts the uploads of all jobs that write its table.
+    conf.setBoolean("fs.s3a.committer.abort.pending.uploads", false);
+    OutputCommitter found = PathOutputCommitterFactory.createCommitter(table, context);
+    if (!replacesPartitions && !(found instanceof FileOutputCommitter)) {
+      return found;
+    }
+    conf.set(
+        PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS,
+        FileOutputCommitterFactory.class.getName());
+    if (BINDING.equals(conf.get(CLASS_SETTING))) {
+      conf.set(CLASS_SETTING, ParquetOutputCommitter.class.getName());
+    }
+    return null;
+  }
+
+  /** Returns whether this committer is known to show no file before its job commits. */
+  public static boolean isKnown(String name) {
+    return SparkClasses.FILE_COMMITTERS.contains(name)
+        || (TableSettings.usesCloudCommitters()
+            && (name.startsWith(S3A_PACKAGE) || name.equals(BINDING)));
+  }
+
+  /**
+   * Notes that a job has used a committer that the plug-in does not know, so that operators hear of
+   * it.
+   */
+  public static void noteUnknown(String name) {
+    UNKNOWN_IN_USE.add(name);
+  }
+
+  public static Set<String> unknownInUse() {
+    return Set.copyOf(UNKNOWN_IN_USE);
+  }
+}

@@ -1,0 +1,45 @@
+package org.libra.spark.tables;
+
+import java.util.regex.Pattern;
+import org.apache.hadoop.fs.Path;
+import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.common.Errors;
+
+/**
+ * Makes the commits of Delta tables safe between servers, and their cancellation exact.
+ *
+ * <p>Delta commits by creating the next file of the table's log. On S3 and on local disks it first
+ * looks whether that file exists, and then writes it. Two servers can both find none, and the
+ * second then replaces the commit of the first. Under a lock on the file's name, the second finds
+ * the file and tries the next number.
+ */
+final class DeltaCommits {
+  /** The number of a commit. An id follows it if a catalog coordinates the commits. */
+  private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
+
+  /** These file systems refuse the second writer of a file by themselves. */
+  private static final Pattern SAFE_FILES = Pattern.compile("(hdfs|viewfs|abfss?|gs):.*");
+
+  private DeltaCommits() {}
+
+  /** Runs before Delta writes a file of a table's log. Returns what must run afterwards. */
+  static Runnable beforeWrite(Path file) {
+    if (!COMMIT_FILE.matcher(file.getName()).matches()) {
+      return () -> {};
+    }
+    Runnable release = () -> {};
+    try {
+      String name = Folders.registryName(file.getParent()) + file.getName();
+      if (!SAFE_FILES.matcher(name).matches()) {
+        ClusterLock lock = ClusterLock.take(name, true, null, null);
+        release = lock::close;
+        lock.beginPublishing();
+      }
+      CancellableWrite.beginCommit();
+      return release;
+    } catch (Exception error) {
+      release.run();
+      throw Errors.throwUnchecked(error);
+    }
+  }
+}

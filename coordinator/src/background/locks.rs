@@ -1,0 +1,168 @@
+//! Answers the requests of Spark servers for the locks and versions of tables, while this node is the leader.
+//!
+//! Spark cannot call Libra. So the leader keeps one call open to each server. The call brings the answer to the server's
+//! last report, and returns with the next one.
+//!
+//! **Invariant:** a lock under which its owner publishes is freed here only when the owner has certainly ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::ports::RegistryPort as _;
+use libra_actors::spark::{Client, ClientOptions};
+use libra_proto::registry::LockOwner;
+use libra_proto::types::{LOCK_TIMEOUT, LockAnswer};
+use libra_service::{BackgroundService, RaftRegistry};
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Time between two searches for new servers and lost owners, and the pause after a failed call.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Time between two calls to a server whose plug-in takes no locks here.
+const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
+
+/// The name of an endpoint, and the id of its application if it is one.
+type Server = (String, String);
+/// When this leader first saw the sequence number of each process. The clock of the registry could jump.
+type HeardAt = BTreeMap<(String, u64), Instant>;
+
+/// Answers requests, and frees the locks of lost owners. Never returns.
+pub(crate) async fn run(
+    registry: RaftRegistry,
+    service: BackgroundService,
+    options: ClientOptions,
+) {
+    let mut leadership = registry.leadership();
+    let mut tasks: BTreeMap<Server, AbortOnDropHandle<()>> = BTreeMap::new();
+    let mut heard_at = HeardAt::new();
+    let mut clock = libra_actors::every(INTERVAL);
+    loop {
+        tokio::select! {
+            _ = clock.tick() => {}
+            Ok(()) = leadership.changed() => heard_at.clear(),
+        }
+        let is_leader = leadership.borrow().is_some();
+        let id = service.view(|it| it.registry_id().map(str::to_owned));
+        let Some(id) = id.filter(|_| is_leader) else {
+            tasks.clear();
+            continue;
+        };
+        let servers = servers_in_use(&service);
+        tasks.retain(|server, _| servers.contains(server));
+        for server in servers {
+            tasks.entry(server).or_insert_with_key(|server| {
+                let task = answer(service.clone(), server.clone(), id.clone(), options);
+                AbortOnDropHandle::new(tokio::spawn(exit_on_panic("lock-requests", task)))
+            });
+        }
+        // Without a quorum nobody can renew a lock, so that time does not count.
+        heard_at = free_lost_owners(&service, &heard_at)
+            .await
+            .unwrap_or_default();
+    }
+}
+
+fn servers_in_use(service: &BackgroundService) -> BTreeSet<Server> {
+    let endpoints = &service.options().endpoints;
+    let mut fixed = if service.config().launches() {
+        endpoints.in_use()
+    } else {
+        endpoints.names()
+    };
+    // A write goes on when its endpoint is removed.
+    service.view(|registry| {
+        let owners = registry.locks().map(|(owner, _)| &owner.server);
+        fixed.extend(owners.filter(|it| it.starts_with("sc://")).cloned());
+    });
+    let fixed = fixed.into_iter().map(|name| (name, String::new()));
+    fixed.chain(endpoints.ready_applications()).collect()
+}
+
+/// `None` if there is no quorum.
+async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Option<HeardAt> {
+    let owners: Vec<(LockOwner, bool)> = service.view(|registry| {
+        let owners = registry.lock_owners();
+        owners
+            .map(|it| (it.clone(), registry.is_gone(it)))
+            .collect()
+    });
+    if owners.iter().any(|(owner, _)| !owner.locks.is_empty()) {
+        service
+            .read_index(&service.caller(Instant::now()))
+            .await
+            .ok()?;
+    }
+    let mut heard_at = HeardAt::new();
+    for (owner, is_gone) in owners {
+        let key = (owner.process.clone(), owner.sequence);
+        let since = before.get(&key).copied().unwrap_or_else(Instant::now);
+        if is_gone {
+            service.free_locks(&owner, None).await.ok()?;
+        } else if since.elapsed() > LOCK_TIMEOUT && owner.locks.iter().any(|it| !it.is_publishing) {
+            service
+                .free_locks(&owner, Some(owner.sequence))
+                .await
+                .ok()?;
+        }
+        heard_at.insert(key, since);
+    }
+    Some(heard_at)
+}
+
+/// Answers the reports of one server. Never returns.
+async fn answer(
+    service: BackgroundService,
+    server: Server,
+    registry_id: String,
+    options: ClientOptions,
+) {
+    let endpoints = &service.options().endpoints;
+    loop {
+        let endpoint = endpoints.of_session(&server.0).ok().flatten();
+        let endpoint = endpoint.filter(|_| !endpoints.refuses_connections(&server.0));
+        if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok()) {
+            let Err(error) = answer_until_failure(&service, &client, &server, &registry_id).await;
+            tracing::debug!(endpoint = server.0, %error, "cannot ask Spark for its locks");
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn answer_until_failure(
+    service: &BackgroundService,
+    client: &Client,
+    (name, application_id): &Server,
+    registry_id: &str,
+) -> Result<std::convert::Infallible, Box<dyn std::error::Error + Send + Sync>> {
+    let mut answer = LockAnswer {
+        registry_id: registry_id.to_owned(),
+        ..LockAnswer::default()
+    };
+    while !client.takes_locks().await? {
+        sleep(NO_PLUGIN_PAUSE).await;
+    }
+    loop {
+        // Read before the call: only a process that was there earlier can have been replaced by the one that answers.
+        let earlier: Vec<LockOwner> = service.view(|registry| {
+            let fixed = registry
+                .lock_owners()
+                .filter(|it| it.application_id.is_empty());
+            fixed.filter(|it| it.server == *name).cloned().collect()
+        });
+        let Some(report) = client.exchange_locks(&answer).await? else {
+            sleep(NO_PLUGIN_PAUSE).await;
+            continue;
+        };
+        for replaced in earlier.iter().filter(|it| it.process != report.process) {
+            service.free_locks(replaced, None).await?;
+        }
+        let owner = LockOwner {
+            process: report.process.clone(),
+            server: name.clone(),
+            application_id: application_id.clone(),
+            ..LockOwner::default()
+        };
+        answer = service.sync_locks(owner, &report).await?;
+    }
+}

@@ -1,0 +1,57 @@
+//! What a Spark process and a coordinator tell each other about the locks and versions of tables.
+//!
+//! A process always reports all its locks. So a message that is lost or repeated does no harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::registry::Lock;
+
+/// The feature of a plug-in that takes locks in the registry.
+pub const LOCKS_FEATURE: &str = "table-locks";
+
+/// A process that is silent for this long loses the locks under which it does not publish.
+pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The locks that a Spark process holds or wants.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LockReport {
+    pub process: String,
+    pub sequence: u64,
+    pub locks: Vec<Lock>,
+    /// The highest version of a folder that the process knows.
+    pub known_version: u64,
+}
+
+/// The state of the registry after a [`LockReport`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LockAnswer {
+    pub registry_id: String,
+    /// Process and sequence number of the report. The process is empty before the first report.
+    pub process: String,
+    pub sequence: u64,
+    /// A lock of the report that is missing here is lost.
+    pub locks: Vec<QueuedLock>,
+    /// The folders that have changed since [`LockReport::known_version`], with their versions.
+    pub versions: BTreeMap<String, u64>,
+    /// No folder has a lower version.
+    pub version_floor: u64,
+    /// The folders whose files change now.
+    pub changing: BTreeSet<String>,
+    /// The REST addresses of all coordinators. Only for batches.
+    pub coordinators: Vec<String>,
+}
+
+/// The place of a lock in the queue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct QueuedLock {
+    pub id: u64,
+    pub ticket: u64,
+    /// The operations or batches that come first. Empty = the lock is held.
+    pub waits_for: Vec<String>,
+}

@@ -1,0 +1,99 @@
+//! Reads the locks of tables: who holds them, who waits, and whose owner has ended.
+
+use libra_proto::registry::{Lock, LockOwner, TableLocks};
+use libra_proto::types::{BatchId, LockAnswer, LockReport, QueuedLock};
+
+use super::state::Registry;
+
+impl Registry {
+    /// Tells this registry from those of other clusters. `None` until all nodes know locks.
+    pub fn registry_id(&self) -> Option<&str> {
+        Some(&self.records.folder_versions.as_ref()?.registry_id)
+    }
+
+    /// Whether Spark keeps locks and versions in files too.
+    pub fn has_lock_files(&self) -> bool {
+        let settings = self.records.settings;
+        settings.is_none_or(|it| it.table_locks() != TableLocks::Registry)
+    }
+
+    /// The Spark processes that have asked for locks, and are not known to have ended.
+    pub fn lock_owners(&self) -> impl Iterator<Item = &LockOwner> {
+        self.records.lock_owners.values()
+    }
+
+    pub fn lock_owner(&self, process: &str) -> Option<&LockOwner> {
+        self.records.lock_owners.get(process)
+    }
+
+    /// All locks, whether they are held or wait.
+    pub fn locks(&self) -> impl Iterator<Item = (&LockOwner, &Lock)> {
+        let owners = self.lock_owners();
+        owners.flat_map(|owner| owner.locks.iter().map(move |lock| (owner, lock)))
+    }
+
+    /// The locks that must end before this one is held. Locks are given in the order of their requests.
+    pub fn locks_before(&self, lock: &Lock) -> impl Iterator<Item = (&LockOwner, &Lock)> {
+        let all = self.locks();
+        all.filter(move |(_, other)| other.ticket < lock.ticket && conflicts(lock, other))
+    }
+
+    /// The answer to a report. `process` is the id under which the registry has the reporting process.
+    pub fn lock_answer(&self, process: &str, report: &LockReport) -> Option<LockAnswer> {
+        let versions = self.records.folder_versions.as_ref()?;
+        let name = |(owner, lock): (&LockOwner, &Lock)| match lock.operation.as_str() {
+            "" => owner.server.clone(),
+            operation => operation.to_owned(),
+        };
+        let own = self
+            .lock_owner(process)
+            .into_iter()
+            .flat_map(|it| &it.locks);
+        let own = own.map(|lock| QueuedLock {
+            id: lock.id,
+            ticket: lock.ticket,
+            waits_for: self.locks_before(lock).map(name).collect(),
+        });
+        let has_news = versions.latest > report.known_version;
+        let changed = has_news.then_some(&versions.folders).into_iter().flatten();
+        let changed = changed.filter(|(_, version)| **version > report.known_version);
+        Some(LockAnswer {
+            registry_id: versions.registry_id.clone(),
+            process: report.process.clone(),
+            sequence: report.sequence,
+            locks: own.collect(),
+            versions: changed.map(|(folder, it)| (folder.clone(), *it)).collect(),
+            version_floor: versions.floor,
+            changing: self
+                .locks()
+                .flat_map(|(_, it)| it.changes.clone())
+                .collect(),
+            coordinators: Vec::new(),
+        })
+    }
+
+    /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
+    pub fn is_gone(&self, owner: &LockOwner) -> bool {
+        if !owner.application_id.is_empty() {
+            return !self
+                .records
+                .applications
+                .contains_key(&owner.application_id);
+        }
+        let Ok(batch) = owner.server.parse::<BatchId>() else {
+            return owner.locks.is_empty() && self.endpoint(&owner.server).is_none();
+        };
+        match self.batch(batch) {
+            Some(batch) if !batch.state().has_ended() => false,
+            // Without an exit code only the driver is lost. The program may still run.
+            batch => owner.locks.is_empty() || batch.is_some_and(|it| it.exit_code.is_some()),
+        }
+    }
+}
+
+fn conflicts(one: &Lock, other: &Lock) -> bool {
+    let (a, b) = (one.name.as_str(), other.name.as_str());
+    let are_folders = a.ends_with('/') && b.ends_with('/');
+    let overlap = a == b || (are_folders && (a.starts_with(b) || b.starts_with(a)));
+    overlap && !a.is_empty() && (one.is_exclusive || other.is_exclusive)
+}

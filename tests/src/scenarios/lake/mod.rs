@@ -1,0 +1,66 @@
+//! Libra's promises on an object store, for Parquet, Delta Lake and Iceberg.
+//!
+//! The store is behind a proxy that can hold a request back. So a fault hits a commit at a chosen step, not by luck.
+
+mod cancels;
+mod locks;
+mod pairs;
+mod site;
+mod store;
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use clap::ValueEnum;
+
+use super::{Options, Scenario};
+use crate::dice::Dice;
+use crate::report::Report;
+use site::Site;
+
+/// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4).
+#[derive(Debug, clap::Args)]
+pub(super) struct Lake {
+    /// Runs only these parts.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
+    /// Upgrades a cluster instead, from this jar of the plug-in and the build in `LIBRA_TEST_BIN_BEFORE`.
+    #[arg(long, conflicts_with = "only", value_name = "JAR")]
+    upgrade_from: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Part {
+    /// How many requests the store gets, and for which folders.
+    Requests,
+    /// The committers of s3a.
+    Committers,
+    /// Cancels and time limits around a commit.
+    Cancels,
+    /// Two writes at once, with kills.
+    Pairs,
+    /// The owner of a lock is paused or killed, or the quorum is lost.
+    Locks,
+}
+
+impl Scenario for Lake {
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        let site = &mut Site::start(self.upgrade_from.as_deref()).await?;
+        if self.upgrade_from.is_some() {
+            return Box::pin(locks::upgrade(site, report)).await;
+        }
+        let (count, dice) = (options.count(4, 100), &mut Dice::new(options.seed, 0));
+        for part in Part::value_variants() {
+            let ended = match part {
+                _ if !self.only.is_empty() && !self.only.contains(part) => continue,
+                Part::Requests => Box::pin(store::requests(site, report)).await,
+                Part::Committers => Box::pin(store::committers(site, report)).await,
+                Part::Cancels => Box::pin(cancels::run(site, count, dice, report)).await,
+                Part::Pairs => Box::pin(pairs::run(site, count, dice, report)).await,
+                Part::Locks => Box::pin(locks::run(site, report)).await,
+            };
+            ended.with_context(|| format!("{part:?}"))?;
+        }
+        Ok(())
+    }
+}
