@@ -12,6 +12,7 @@
 # The nodes have no TLS here, so their gRPC port is published nowhere.
 #
 # Tables are in the volume `spark`. They survive `down`, but not `down --volumes`.
+# compose.lake.yaml makes them Delta tables in an object store.
 name: libra
 
 x-coordinator: &coordinator
@@ -87,6 +88,7 @@ services:
     ports: ["127.0.0.1:${LIBRA_SPARK_UI_PORT:-4040}:4040"]
     command:
       - --conf=spark.hadoop.hive.metastore.uris=thrift://metastore:9083
+      - --conf=spark.sql.warehouse.dir=${LAKE_WAREHOUSE:-/var/lib/spark/tables}
       # Nothing else writes these tables (coordinator/spark-plugin/README.md).
       - --conf=spark.libra.allWritersUsePlugin=true
       - spark-internal
@@ -110,7 +112,7 @@ services:
       - --hiveconf
       - hive.metastore.schema.verification=false
       - --hiveconf
-      - hive.metastore.warehouse.dir=/var/lib/spark/tables
+      - hive.metastore.warehouse.dir=${LAKE_WAREHOUSE:-/var/lib/spark/tables}
       # Spark's jars lack the default pool, BoneCP. With that, each DROP SCHEMA reports an error.
       - --hiveconf
       - datanucleus.connectionPoolingType=HikariCP

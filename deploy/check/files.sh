@@ -29,6 +29,9 @@ step "compose.yaml"
 printf '#!/bin/sh\necho podman version 4.3.1\n' >"$work/podman"
 chmod +x "$work/podman"
 podman-compose --podman-path "$work/podman" -f "$DEPLOY/compose.yaml" config >"$work/compose.yaml"
+LAKE_WAREHOUSE=s3a://lake/tables podman-compose --podman-path "$work/podman" \
+  -f "$DEPLOY/compose.yaml" -f "$DEPLOY/compose.lake.yaml" config >"$work/compose.yaml"
+[[ "$(grep -c 'warehouse.dir=s3a://lake/tables' "$work/compose.yaml")" == 2 ]] || fail "Spark or its metastore lacks the warehouse"
 
 step "shell scripts"
 shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar}.sh

@@ -12,6 +12,11 @@
 #
 # Tables and their catalog are in the volume. For a catalog that several servers share
 # (deploy/docs/catalog.md) add `--conf spark.hadoop.hive.metastore.uris=thrift://host:9083`.
+#
+# With a table format and the connector for S3, which reads the AWS_* variables (deploy/docs/lake.md):
+#
+#   --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a'
+#   --build-arg PYSPARK_VERSION=4.1.4 --build-arg 'LAKE=iceberg s3a'
 ARG BASE=docker.io/library/debian:bookworm-slim
 
 FROM ${BASE} AS build
@@ -28,6 +33,12 @@ RUN --mount=type=cache,target=/root/.cache/pip \
 # For functions in Python. Clients need the same minor version of Python.
 RUN --mount=type=cache,target=/root/.cache/pip \
     python3 -m venv /opt/python && /opt/python/bin/pip install pandas==2.3.3 pyarrow==26.0.1
+COPY deploy/spark/spark-defaults.conf ${SPARK_HOME}/conf/spark-defaults.conf
+COPY deploy/spark/lake.py /lake.py
+# Arguments of lake.py. `--repository URL` among them names another Maven repository.
+ARG LAKE=""
+# hadolint ignore=SC2086
+RUN if [ -n "$LAKE" ]; then python3 /lake.py "$SPARK_HOME" $LAKE; fi
 COPY coordinator/spark-plugin /src
 # The link has the earlier name of the jar, which settings and coordinators still use.
 RUN /src/build.sh /opt/libra/libra-spark.jar && ln -s libra-spark.jar /opt/libra/libra-spark-pools.jar
@@ -47,7 +58,6 @@ COPY --from=build /opt/python /opt/python
 COPY --from=build /opt/venv/lib/python3.11/site-packages/pyspark /opt/spark
 COPY --from=build /opt/libra /opt/libra
 COPY deploy/spark/start.sh /opt/libra/start.sh
-COPY deploy/spark/spark-defaults.conf /opt/spark/conf/spark-defaults.conf
 USER 10002:10002
 WORKDIR /var/lib/spark
 VOLUME /var/lib/spark

@@ -10,13 +10,13 @@ use anyhow::{Result, bail, ensure};
 
 use crate::login::Login;
 use crate::nodes::{Node, Nodes};
-use crate::options::Options;
+use crate::options::{Options, TableFormat};
 use crate::ports::get;
 use crate::settings::Settings;
 use crate::{Backend, POLL_INTERVAL, Stop, print, quoted, say};
 
 /// Name of each table, and the query for its rows.
-const TABLES: [(&str, &str); 2] = [
+pub(crate) const TABLES: [(&str, &str); 2] = [
     (
         "mydata",
         "SELECT id, concat('name-', id) AS name, \
@@ -32,6 +32,8 @@ const TABLES: [(&str, &str); 2] = [
          FROM range(1, 1000001)",
     ),
 ];
+/// A statement that needs a table format.
+const MERGE: &str = "MERGE INTO mydata t USING range(1, 4) s ON t.id = s.id WHEN MATCHED THEN UPDATE SET amount = 0";
 /// The session that creates the tables in ISOLATED mode.
 const TABLES_SESSION: &str = "libra-dev";
 /// The example sessions for the option `--isolated`. Each session has its own application.
@@ -90,9 +92,10 @@ pub(crate) fn prepare(
         })?;
     }
     if !options.no_tables {
+        let format = options.table_format.map_or("parquet", TableFormat::name);
         for (table, rows) in TABLES {
             say(&format!("creating the table {table}"));
-            let create = format!("CREATE TABLE IF NOT EXISTS {table} USING parquet AS {rows}");
+            let create = format!("CREATE TABLE IF NOT EXISTS {table} USING {format} AS {rows}");
             sql.run(session, &create)?;
         }
     }
@@ -196,10 +199,17 @@ fn commands(
          -H 'Content-Type: application/json' -d '{{\"code\": \"SELECT * FROM {table}\", \"kind\": \"sql\"}}'\n\
          \n# The same as a table; without -e it is a prompt\n\
          {libra} sql --url {url} --session {session} -e 'SELECT * FROM {table}'\n\
-         \n# PySpark, after: pip install pyspark-client==4.3.0\n\
+         \n# PySpark, after: pip install pyspark-client=={}\n\
          python3 - <<< '{}'\n",
+        options.spark_version(),
         pyspark(nodes.first().map_or(0, |node| node.connect), table)
     );
+    if options.table_format.is_some() && !options.no_tables {
+        let _ = writeln!(
+            text,
+            "\n# Change rows\n{libra} sql --url {url} --session {session} -e '{MERGE}'"
+        );
+    }
     if let Backend::Server(spark) = backend
         && let Some(pid) = spark.server.pid()
     {

@@ -9,10 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 
 use crate::watchdog::{self, tail};
-use crate::{POLL_INTERVAL, Stop, say};
+use crate::{Stop, say};
 
-/// The version of Spark to install, as PyPI names it.
-const PYSPARK_VERSION: &str = "4.3.0";
 /// Packages that Spark needs for functions in Python.
 const PACKAGES: [&str; 2] = ["pandas==2.3.3", "pyarrow==26.0.1"];
 /// File that is written last. An installation without it is incomplete and is repeated.
@@ -34,8 +32,8 @@ pub(crate) struct Pyspark {
 }
 
 /// Name of the folder for the virtual environment, in the cache folder.
-pub(crate) fn venv_name() -> String {
-    format!("pyspark-{PYSPARK_VERSION}")
+pub(crate) fn venv_name(version: &str) -> String {
+    format!("pyspark-{version}")
 }
 
 /// `$LIBRA_CACHE_DIR`, else `libra` in the user's cache folder.
@@ -53,22 +51,22 @@ pub(crate) fn cache_folder() -> Result<PathBuf> {
 
 /// Finds pyspark in the cache folder, or installs it. Spark can start after that, but Python functions also need
 /// [`packages`].
-pub(crate) fn pyspark(cache: &Path, stop: &Stop) -> Result<Pyspark> {
-    let venv = cache.join(venv_name());
+pub(crate) fn pyspark(cache: &Path, version: &str, stop: &Stop) -> Result<Pyspark> {
+    let venv = cache.join(venv_name(version));
     if let Some(pyspark) = installed(&venv) {
         return Ok(pyspark);
     }
     let _lock = lock(cache)?;
     match installed(&venv) {
         Some(pyspark) => Ok(pyspark),
-        None => install_pyspark(&venv, &log_file(cache), stop),
+        None => install_pyspark(&venv, version, &log_file(cache, version), stop),
     }
 }
 
 /// Installs the packages that Spark needs for Python functions, if they are missing. All other features of Spark work
 /// without these packages.
-pub(crate) fn packages(cache: &Path, stop: &Stop) {
-    let venv = cache.join(venv_name());
+pub(crate) fn packages(cache: &Path, version: &str, stop: &Stop) {
+    let venv = cache.join(venv_name(version));
     if has_packages(&venv) {
         return;
     }
@@ -76,7 +74,7 @@ pub(crate) fn packages(cache: &Path, stop: &Stop) {
         if has_packages(&venv) {
             return Ok(());
         }
-        install_packages(&venv, &log_file(cache), stop)
+        install_packages(&venv, &log_file(cache, version), stop)
     });
     if let Err(error) = installing
         && !stop.is_requested()
@@ -88,31 +86,31 @@ pub(crate) fn packages(cache: &Path, stop: &Stop) {
 }
 
 /// Locks the cache folder against other programs that install something there.
-fn lock(cache: &Path) -> Result<File> {
+pub(crate) fn lock(cache: &Path) -> Result<File> {
     std::fs::create_dir_all(cache).with_context(|| cache.display().to_string())?;
     let lock = File::create(cache.join("install.lock"))?;
     if lock.try_lock().is_err() {
-        say("waiting for another `libra dev` that installs pyspark");
+        say("waiting for another `libra dev` that installs pyspark or jars");
         lock.lock()?;
     }
     Ok(lock)
 }
 
-fn log_file(cache: &Path) -> PathBuf {
-    cache.join(format!("{}.log", venv_name()))
+fn log_file(cache: &Path, version: &str) -> PathBuf {
+    cache.join(format!("{}.log", venv_name(version)))
 }
 
-fn install_pyspark(venv: &Path, log: &Path, stop: &Stop) -> Result<Pyspark> {
+fn install_pyspark(venv: &Path, version: &str, log: &Path, stop: &Stop) -> Result<Pyspark> {
     let began = Instant::now();
     say(&format!(
-        "installing pyspark {PYSPARK_VERSION} in {} (once; 460 MB to download)",
+        "installing pyspark {version} in {} (once; 460 MB to download)",
         venv.display()
     ));
     remove(venv).with_context(|| format!("cannot remove {}", venv.display()))?;
     File::create(log)?;
     let mut make_venv = Command::new("python3");
     make_venv.args(["-m", "venv"]).arg(venv);
-    let package = format!("pyspark=={PYSPARK_VERSION}");
+    let package = format!("pyspark=={version}");
     let mut install = pip(
         venv,
         &[
@@ -128,13 +126,11 @@ fn install_pyspark(venv: &Path, log: &Path, stop: &Stop) -> Result<Pyspark> {
     for command in [make_venv, pip(venv, &["--upgrade", "pip>=25.2"]), install] {
         run(command, log, stop)?;
     }
-    std::fs::write(venv.join(MARKER), PYSPARK_VERSION)?;
+    std::fs::write(venv.join(MARKER), version)?;
     let pyspark = installed(venv)
         .with_context(|| format!("pip has installed no Spark; see {}", log.display()))?;
     let seconds = began.elapsed().as_secs();
-    say(&format!(
-        "installed pyspark {PYSPARK_VERSION} in {seconds} s"
-    ));
+    say(&format!("installed pyspark {version} in {seconds} s"));
     Ok(pyspark)
 }
 
@@ -189,24 +185,16 @@ pub(crate) fn remove(folder: &Path) -> std::io::Result<()> {
 /// requested.
 fn run(mut command: Command, log: &Path, stop: &Stop) -> Result<()> {
     command.env_remove("PYTHONHOME").env_remove("PYTHONPATH");
-    let mut program = watchdog::start(&command, Duration::ZERO, Some(log), None)?;
+    let program = watchdog::start(&command, Duration::ZERO, Some(log), None)?;
     let mut next_report = Instant::now() + PROGRESS_EVERY;
-    let status = loop {
-        if let Some(status) = program.exit_status()? {
-            break status;
-        }
-        if stop.is_requested() {
-            program.stop();
-            bail!("interrupted");
-        }
+    let status = program.wait(stop, || {
         if Instant::now() >= next_report {
             next_report += PROGRESS_EVERY;
             if let Some((done, total)) = progress(&tail(log, 1)) {
                 say(&format!("pyspark: {done} of {total} MB downloaded"));
             }
         }
-        std::thread::park_timeout(POLL_INTERVAL);
-    };
+    })?;
     if !status.success() {
         let (log, end) = (log.display(), tail(log, TAIL_LINES));
         bail!("pip failed; the end of {log}:{end}");

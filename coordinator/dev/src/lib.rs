@@ -5,6 +5,8 @@
 //! coordinators; [`login`] finds the token if the coordinators require one; [`examples`] creates tables and prints
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
+//! [`lake`] adds a table format and an object store to Spark, if the options ask for them.
+//!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
 //!
@@ -14,6 +16,7 @@
 mod batches;
 mod examples;
 mod install;
+mod lake;
 mod login;
 mod machine;
 mod metastore;
@@ -63,8 +66,8 @@ pub fn build_and_run(arguments: Vec<OsString>) -> ExitCode {
     start(arguments, |options, stop, arguments| {
         let build = (!options.install_only).then(start_build).transpose()?;
         if options.spark_remote.is_none() {
-            install(options, stop)?;
-            install::packages(&install::cache_folder()?, stop);
+            lake::download(&install(options, stop)?, options, stop)?;
+            install::packages(&install::cache_folder()?, options.spark_version(), stop);
         }
         let Some(build) = build else {
             return Ok(());
@@ -108,8 +111,8 @@ fn start(
 /// Installs pyspark if necessary. Prints pyspark's folder if the user has asked only for the installation.
 fn install(options: &Options, stop: &Stop) -> Result<Pyspark> {
     let cache = install::cache_folder()?;
-    machine::check(!options.install_only, &cache)?;
-    let pyspark = install::pyspark(&cache, stop)?;
+    machine::check(!options.install_only, &cache, options.spark_version())?;
+    let pyspark = install::pyspark(&cache, options.spark_version(), stop)?;
     if options.install_only {
         print(&format!("{}\n", pyspark.home.display()));
     }
@@ -122,12 +125,12 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
     }
     let (pyspark, cache) = (install(options, stop)?, install::cache_folder()?);
     if options.install_only {
-        install::packages(&cache, stop);
-        return Ok(());
+        install::packages(&cache, options.spark_version(), stop);
+        return lake::download(&pyspark, options, stop);
     }
     // Spark starts meanwhile.
     std::thread::scope(|scope| {
-        scope.spawn(|| install::packages(&cache, stop));
+        scope.spawn(|| install::packages(&cache, options.spark_version(), stop));
         start_all(Some(pyspark), options, stop)
     })
 }
@@ -141,11 +144,17 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     let libra = std::env::current_exe().context("cannot find out where this program is")?;
     let mut settings = Settings::read(&libra, options)?;
     let _lock = lock(&settings.data_dir, stop)?;
+    let examples = examples::TABLES.map(|(name, _)| name);
+    let pyspark = pyspark
+        .map(|pyspark| lake::prepare(pyspark, options, &mut settings, &examples, stop))
+        .transpose()?;
     let mut ports = ports::Ports::default();
     let mut metastore = match &pyspark {
         Some(pyspark) if !settings.has_catalog() => {
             let plugin = plugin.as_deref();
-            Some(Metastore::start(pyspark, plugin, &settings, &mut ports)?)
+            Some(Metastore::start(
+                pyspark, plugin, options, &settings, &mut ports,
+            )?)
         }
         Some(_) | None => None,
     };

@@ -12,9 +12,9 @@ const MIN_JAVA: u32 = 17;
 const MIN_DISK: u64 = 3_000_000_000;
 
 /// Checks that this machine can run Spark. The error has one line for each missing requirement.
-pub(crate) fn check(starts_spark: bool, cache: &Path) -> Result<()> {
+pub(crate) fn check(starts_spark: bool, cache: &Path, spark: &str) -> Result<()> {
     let java = if starts_spark { java() } else { Ok(()) };
-    let problems: Vec<_> = [java.err(), python(cache).err()]
+    let problems: Vec<_> = [java.err(), python(cache, spark).err()]
         .into_iter()
         .flatten()
         .collect();
@@ -78,9 +78,9 @@ if free < int(sys.argv[2]) and not (cache / sys.argv[3]).is_dir():
     print('Disk space: %.1f GB are free in %s, 3 GB are needed. LIBRA_CACHE_DIR selects another folder.' % (free / 1e9, cache))
 ";
 
-fn python(cache: &Path) -> Result<(), String> {
+fn python(cache: &Path, spark: &str) -> Result<(), String> {
     let cache = cache.to_string_lossy();
-    let (disk, venv) = (MIN_DISK.to_string(), crate::install::venv_name());
+    let (disk, venv) = (MIN_DISK.to_string(), crate::install::venv_name(spark));
     match output_of(
         Path::new("python3"),
         &["-c", PYTHON_PROBE, &cache, &disk, &venv],
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_reported_before_the_download() {
-        let problem = python(Path::new("/proc")).unwrap_err();
+        let problem = python(Path::new("/proc"), "4.3.0").unwrap_err();
         assert!(
             problem.starts_with("Disk space: 0.0 GB are free in /proc"),
             "{problem}"

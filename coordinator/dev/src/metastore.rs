@@ -2,13 +2,14 @@
 //! tables survive a restart.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
 use crate::install::Pyspark;
+use crate::options::Options;
 use crate::ports::Ports;
 use crate::server::Server;
 use crate::settings::Settings;
@@ -24,7 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) struct Metastore {
     pub(crate) server: Server,
     port: u16,
-    warehouse: PathBuf,
+    warehouse: String,
 }
 
 impl Metastore {
@@ -32,13 +33,16 @@ impl Metastore {
     pub(crate) fn start(
         pyspark: &Pyspark,
         plugin: Option<&Path>,
+        options: &Options,
         settings: &Settings,
         ports: &mut Ports,
     ) -> Result<Self> {
         let folder = settings.data_dir.join("catalog");
-        let warehouse = folder.join("warehouse");
-        fs::create_dir_all(&warehouse)
+        let local = folder.join("warehouse");
+        fs::create_dir_all(&local)
             .with_context(|| format!("cannot write to {}", folder.display()))?;
+        let warehouse = options.warehouse.clone();
+        let warehouse = warehouse.unwrap_or_else(|| local.display().to_string());
         let port = ports.take(DEFAULT_PORT, "the metastore");
         let log = folder.join("metastore.log");
         fs::File::create(&log)?;
@@ -91,13 +95,13 @@ impl Metastore {
     /// The address of the metastore and the folder of its tables, for [`Settings::use_catalog`].
     pub(crate) fn catalog(&self) -> (String, String) {
         let address = format!("thrift://127.0.0.1:{}", self.port);
-        (address, self.warehouse.display().to_string())
+        (address, self.warehouse.clone())
     }
 }
 
 /// Settings of the metastore. It keeps the list of tables in a Derby database in `folder`, and the data of the tables
 /// in `warehouse`.
-fn settings_of(folder: &Path, warehouse: &Path) -> [(&'static str, String); 6] {
+fn settings_of(folder: &Path, warehouse: &str) -> [(&'static str, String); 6] {
     let database = folder.join("metastore_db").display().to_string();
     [
         (
@@ -108,10 +112,7 @@ fn settings_of(folder: &Path, warehouse: &Path) -> [(&'static str, String); 6] {
         // Spark's jars lack the default pool, BoneCP. With that, each DROP SCHEMA reports an error.
         ("datanucleus.connectionPoolingType", "HikariCP".to_owned()),
         ("hive.metastore.schema.verification", "false".to_owned()),
-        (
-            "hive.metastore.warehouse.dir",
-            warehouse.display().to_string(),
-        ),
+        ("hive.metastore.warehouse.dir", warehouse.to_owned()),
         // Spark's jars lack a library that asynchronous logs need.
         ("hive.async.log.enabled", "false".to_owned()),
     ]

@@ -92,6 +92,7 @@ impl Nodes {
             }
             let environment = environment.iter();
             command.envs(environment.map(|(name, value)| (*name, value)));
+            crate::lake::environment(&mut command, options);
             let mut process = watchdog::start(&command, STOP_GRACE, None, Some(&lock_file(data)))?;
             print_output(id, count, &mut process);
             all.push(Node {

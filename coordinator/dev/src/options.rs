@@ -19,13 +19,17 @@ Options:
       --port <PORT>          REST port of the first coordinator; the others use the next ports [default: 8080]
       --mode <MODE>          Session mode: SHARED or ISOLATED [default: SHARED]
       --isolated             ISOLATED, with a Spark application for each session in a small cluster
+      --table-format <NAME>  Format of new tables: delta or iceberg. Selects a Spark that runs it [default: Parquet files]
+      --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
+                             and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
+      --jar-repository <URL> Maven repository with the jars for these two options [default: Maven Central]
       --config <FILE>        Configuration file [default: ./application.yml, if it exists]
       --set <KEY=VALUE>      Sets one key of the configuration; can be repeated
       --data-dir <FOLDER>    Folder for the registry, results and Spark's files [default: ./data]
       --spark-port <PORT>    Port of Spark Connect [default: 15002]
       --spark-remote <URL>   Uses this Spark Connect server (sc://host:port) instead of starting one
       --no-tables            Does not create the example tables `mydata` and `large_table`
-      --install-only         Installs pyspark if necessary, prints SPARK_HOME, and exits
+      --install-only         Installs pyspark and jars if necessary, prints SPARK_HOME, and exits
   -h, --help                 Prints this help
 ";
 
@@ -41,9 +45,44 @@ pub(crate) struct Options {
     pub(crate) install_only: bool,
     /// Whether to start a Spark application for each session, instead of one server for all.
     pub(crate) isolated: bool,
+    pub(crate) table_format: Option<TableFormat>,
+    /// `s3a://bucket/path`, without a slash at its end.
+    pub(crate) warehouse: Option<String>,
+    pub(crate) jar_repository: Option<String>,
     pub(crate) config: Option<PathBuf>,
     /// Values of `--set`, followed by the settings from `--port`, `--mode`, `--data-dir` and `--isolated`.
     pub(crate) set: Vec<OsString>,
+}
+
+impl Options {
+    /// Whether Spark needs more than pyspark has.
+    pub(crate) fn has_lake(&self) -> bool {
+        self.table_format.is_some() || self.warehouse.is_some()
+    }
+
+    /// The newest Spark that runs the table format, as PyPI names it.
+    pub(crate) fn spark_version(&self) -> &'static str {
+        match self.table_format {
+            None => "4.3.0",
+            Some(TableFormat::Delta) => "4.2.1",
+            Some(TableFormat::Iceberg) => "4.1.4",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TableFormat {
+    Delta,
+    Iceberg,
+}
+
+impl TableFormat {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Delta => "delta",
+            Self::Iceberg => "iceberg",
+        }
+    }
 }
 
 /// A valid command line.
@@ -62,6 +101,9 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         no_tables: false,
         install_only: false,
         isolated: false,
+        table_format: None,
+        warehouse: None,
+        jar_repository: None,
         config: None,
         set: Vec::new(),
     };
@@ -89,6 +131,15 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
                 setting.push(folder);
                 own_settings.push(setting);
             }
+            Arg::Long("table-format") => {
+                options.table_format = Some(table_format(&parser.value()?.string()?)?)
+            }
+            Arg::Long("warehouse") => {
+                options.warehouse = Some(warehouse(&parser.value()?.string()?)?)
+            }
+            Arg::Long("jar-repository") => {
+                options.jar_repository = Some(repository(parser.value()?.string()?)?)
+            }
             Arg::Long("config") => options.config = Some(parser.value()?.into()),
             Arg::Long("set") => options.set.push(parser.value()?),
             Arg::Long("spark-port") => {
@@ -109,8 +160,51 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         !options.isolated || options.spark_remote.is_none(),
         "--isolated starts a Spark application for each session: --spark-remote has no use"
     );
+    ensure!(
+        !options.has_lake() || options.spark_remote.is_none(),
+        "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other"
+    );
     options.set.append(&mut own_settings);
     Ok(Parsed::Run(Box::new(options)))
+}
+
+fn table_format(name: &str) -> Result<TableFormat> {
+    let mut all = [TableFormat::Delta, TableFormat::Iceberg].into_iter();
+    all.find(|format| format.name().eq_ignore_ascii_case(name))
+        .with_context(|| format!("--table-format {name}: allowed are delta and iceberg"))
+}
+
+fn warehouse(url: &str) -> Result<String> {
+    // This message leaves out the value, because it has a secret.
+    ensure!(
+        !url.contains('@'),
+        "--warehouse: allowed is a URL without keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    );
+    let folder = url.trim_end_matches('/');
+    let path = folder.strip_prefix("s3a://").unwrap_or_default();
+    ensure!(
+        path.contains('/') && path.split('/').all(|name| !["", ".", ".."].contains(&name)),
+        "--warehouse {url}: allowed is s3a://bucket/path"
+    );
+    // Hadoop takes some other characters for patterns, and Spark and Hive escape them differently.
+    ensure!(
+        path.chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/._-=".contains(c)),
+        "--warehouse {url}: allowed in bucket and path are a-z, A-Z, 0-9 and ._-="
+    );
+    Ok(folder.to_owned())
+}
+
+fn repository(url: String) -> Result<String> {
+    ensure!(
+        !url.contains('@') || url.starts_with("file:"),
+        "--jar-repository: allowed is a URL without a login"
+    );
+    ensure!(
+        matches!(url.split_once("://"), Some(("https" | "http" | "file", _))),
+        "--jar-repository {url}: allowed is a URL with https://, http:// or file://"
+    );
+    Ok(url)
 }
 
 fn number(option: &str, value: &std::ffi::OsStr) -> Result<u16> {
@@ -128,10 +222,10 @@ fn nodes(value: &std::ffi::OsStr) -> Result<NonZeroU8> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn parsed(arguments: &[&str]) -> Result<Box<Options>> {
+    pub(crate) fn parsed(arguments: &[&str]) -> Result<Box<Options>> {
         let all = ["libra dev"].iter().chain(arguments).map(OsString::from);
         match parse(all)? {
             Parsed::Run(options) => Ok(options),
@@ -174,6 +268,38 @@ mod tests {
             (
                 &["--mode", "BOTH"],
                 "--mode BOTH: allowed are SHARED and ISOLATED",
+            ),
+            (
+                &["--table-format", "hudi"],
+                "--table-format hudi: allowed are delta and iceberg",
+            ),
+            (
+                &["--warehouse", "s3://b/t"],
+                "--warehouse s3://b/t: allowed is s3a://bucket/path",
+            ),
+            (
+                &["--warehouse", "s3a:///t"],
+                "--warehouse s3a:///t: allowed is s3a://bucket/path",
+            ),
+            (
+                &["--warehouse", "s3a://b/"],
+                "--warehouse s3a://b/: allowed is s3a://bucket/path",
+            ),
+            (
+                &["--warehouse", "s3a://b/*"],
+                "--warehouse s3a://b/*: allowed in bucket and path are a-z, A-Z, 0-9 and ._-=",
+            ),
+            (
+                &["--warehouse", "s3a://id:secret@b/t"],
+                "--warehouse: allowed is a URL without keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+            ),
+            (
+                &["--jar-repository", "/m2"],
+                "--jar-repository /m2: allowed is a URL with https://, http:// or file://",
+            ),
+            (
+                &["--table-format", "delta", "--spark-remote", "sc://x"],
+                "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other",
             ),
             (&["--colour"], "invalid option '--colour'"),
             (

@@ -77,6 +77,7 @@ impl Spark {
             .with_context(|| format!("cannot write to {}", folder.display()))?;
         let mut command = Command::new(pyspark.home.join("bin/spark-submit"));
         command
+            .args(options.has_lake().then_some("--load-spark-defaults"))
             .arg("--properties-file")
             .arg(folder.join("spark.conf"))
             .args(["--class", SERVER_CLASS, "spark-internal"])

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, ChildStdin, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 
 const SCRIPT: &str = include_str!("watchdog.py");
 /// Time that the watchdog may take to end, after the program's grace period.
@@ -85,6 +85,25 @@ impl Watched {
     /// The exit status; `None` while the program runs.
     pub(crate) fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.watchdog.try_wait()?)
+    }
+
+    /// Waits until the program ends, and calls `meanwhile` again and again. Ends the program if `stop` is requested.
+    pub(crate) fn wait(
+        mut self,
+        stop: &crate::Stop,
+        mut meanwhile: impl FnMut(),
+    ) -> Result<ExitStatus> {
+        loop {
+            if let Some(status) = self.exit_status()? {
+                return Ok(status);
+            }
+            if stop.is_requested() {
+                self.stop();
+                bail!("interrupted");
+            }
+            meanwhile();
+            std::thread::park_timeout(crate::POLL_INTERVAL);
+        }
     }
 
     /// Asks the program to end.

@@ -44,6 +44,7 @@ launch:
   # Coordinators then run the image `<image.repository>-with-spark`.
   enabled: false
   # Of drivers and executors: Spark with Libra's plug-in (deploy/spark/Dockerfile).
+  # ci/lake-values.yaml has the images and values for Delta tables in an object store.
   image: whereq/libra-spark:4.3.0
 
 # A Hive metastore: the catalog of tables that all Spark applications share (deploy/docs/catalog.md).
@@ -54,7 +55,7 @@ metastore:
   # Folder of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
   # one node, and there is no default. One of these two is needed.
   warehouse:
-    # An object store, such as s3a://bucket/tables. `launch.image` needs Hadoop's connector for it.
+    # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a` in LAKE.
     url: ""
     # A PersistentVolumeClaim of this namespace with the access mode ReadWriteMany.
     claim: ""

@@ -1,0 +1,330 @@
+//! `--table-format` and `--warehouse`.
+//!
+//! With these options the data folder gets a `SPARK_HOME` of its own: links to pyspark's files, and what
+//! `deploy/spark/lake.py` adds. The server, the metastore, batches and applications all start from there, so all have
+//! the same jars and settings.
+//!
+//! **Invariant:** the keys of the store are only in environment variables, never in a file, a setting or an argument.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, IsTerminal as _};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use crate::install::{self, Pyspark};
+use crate::options::{Options, TableFormat};
+use crate::settings::Settings;
+use crate::{Stop, say, watchdog};
+
+const SCRIPT: &str = include_str!("../../../deploy/spark/lake.py");
+const WAREHOUSE_KEY: &str = "spark.sql.warehouse.dir";
+/// Coordinators pass `HADOOP_*` on to their drivers, but not `AWS_*`. So [`environment`] gives these variables that
+/// prefix, and this `spark-env.sh` takes it away.
+const SPARK_ENV: &str =
+    "for name in \"${!HADOOP_AWS_@}\"; do export \"${name#HADOOP_}=${!name}\"; done\n";
+/// File in the data folder with the options that its tables were made with. Plain `libra dev` writes none.
+const MADE_WITH: &str = "table-options";
+
+/// Downloads the jars that the options need, if the cache lacks them.
+pub(crate) fn download(pyspark: &Pyspark, options: &Options, stop: &Stop) -> Result<()> {
+    if !options.has_lake() {
+        return Ok(());
+    }
+    run_script(&pyspark.home, &["--download-only"], options, stop)
+}
+
+/// Checks data folder and warehouse, and returns the Spark that has what the options need. `examples` are the names
+/// of the example tables.
+pub(crate) fn prepare(
+    pyspark: Pyspark,
+    options: &Options,
+    settings: &mut Settings,
+    examples: &[&str],
+    stop: &Stop,
+) -> Result<Pyspark> {
+    let data = settings.data_dir.clone();
+    let has_own_metastore = !settings.has_catalog();
+    let is_new = has_own_metastore && check_data_folder(&data, &describe(options))?;
+    if !options.has_lake() {
+        return Ok(pyspark);
+    }
+    let mut defaults = match options.table_format {
+        // The default is for a cluster: 50 tasks for each look at a table's log.
+        Some(TableFormat::Delta) => "spark.databricks.delta.snapshotPartitions 1\n",
+        // This metastore has no tables for locks. Without locks, it refuses a commit if the table has changed. Older
+        // metastores do not, so this would be unsafe for that of a user.
+        Some(TableFormat::Iceberg) if has_own_metastore => {
+            "spark.hadoop.iceberg.engine.hive.lock-enabled false\n"
+        }
+        Some(TableFormat::Iceberg) | None => "",
+    }
+    .to_owned();
+    if let Some(warehouse) = &options.warehouse {
+        for (key, value) in settings.catalog.iter().chain(&settings.conf) {
+            ensure!(
+                key != WAREHOUSE_KEY || value.trim_end_matches('/') == warehouse,
+                "--warehouse {warehouse}: the configuration has the warehouse {value}; allowed is only the same"
+            );
+        }
+        defaults.push_str(&format!("{WAREHOUSE_KEY} {warehouse}\n"));
+        let setting = (WAREHOUSE_KEY.to_owned(), warehouse.clone());
+        settings.conf.push(setting);
+    }
+    let home = data.join("spark-home");
+    link_home(&pyspark.home, &home, &defaults)
+        .with_context(|| format!("cannot write to {}", home.display()))?;
+    run_script(&home, &[], options, stop)?;
+    if let Some(warehouse) = &options.warehouse {
+        let listing = list(&home, warehouse, stop)?;
+        for table in examples {
+            ensure!(
+                !is_new || options.no_tables || !listing.contains(&format!("/{table}\n")),
+                "--warehouse {warehouse}: it has the table {table} of another data folder. Select that folder with \
+                 --data-dir, or another path in the bucket, or add --no-tables"
+            );
+        }
+    }
+    // Only now, so that a mistyped warehouse does not spoil the folder.
+    if is_new {
+        fs::write(data.join(MADE_WITH), describe(options))?;
+    }
+    Ok(Pyspark { home, ..pyspark })
+}
+
+/// Changes the environment of a coordinator, so that its drivers find the settings and the store.
+pub(crate) fn environment(coordinator: &mut Command, options: &Options) {
+    if options.has_lake() {
+        coordinator.env_remove("SPARK_CONF_DIR");
+    }
+    for (name, value) in std::env::vars_os() {
+        if options.warehouse.is_some() && name.as_encoded_bytes().starts_with(b"AWS_") {
+            coordinator.env(OsString::from_iter(["HADOOP_".into(), name]), value);
+        }
+    }
+}
+
+/// The options that decide on the tables, as a user types them.
+fn describe(options: &Options) -> String {
+    let format = options.table_format.map(TableFormat::name);
+    let format = format.map(|name| format!("--table-format {name}"));
+    let warehouse = options.warehouse.iter();
+    let warehouse = warehouse.map(|url| format!("--warehouse {url}"));
+    let all: Vec<_> = format.into_iter().chain(warehouse).collect();
+    all.join(" ")
+}
+
+/// Refuses a data folder that was made with other options: Spark could not read its tables, and its metastore would
+/// put new ones into the old warehouse. Returns true if the folder is new.
+fn check_data_folder(data: &Path, wanted: &str) -> Result<bool> {
+    let made_with = match fs::read_to_string(data.join(MADE_WITH)) {
+        Ok(options) => options,
+        Err(_) if data.join("catalog").exists() => String::new(),
+        Err(_) => return Ok(true),
+    };
+    let text = |options: &str| match options {
+        "" => "neither --table-format nor --warehouse".to_owned(),
+        options => format!("`{options}`"),
+    };
+    ensure!(
+        made_with == wanted,
+        "the data folder {} was made with {}, but this start has {}. Use the same options, or select another folder \
+         with --data-dir",
+        data.display(),
+        text(&made_with),
+        text(wanted)
+    );
+    Ok(false)
+}
+
+/// Makes `home` a Spark like `original`, but with folders `jars` and `conf` of its own.
+fn link_home(original: &Path, home: &Path, defaults: &str) -> io::Result<()> {
+    install::remove(home)?;
+    fs::create_dir_all(home.join("jars"))?;
+    for folder in ["bin", "python"] {
+        symlink(original.join(folder), home.join(folder))?;
+    }
+    for jar in fs::read_dir(original.join("jars"))? {
+        let jar = jar?;
+        symlink(jar.path(), home.join("jars").join(jar.file_name()))?;
+    }
+    fs::create_dir(home.join("conf"))?;
+    fs::write(home.join("conf/spark-env.sh"), SPARK_ENV)?;
+    fs::write(home.join("conf/spark-defaults.conf"), defaults)
+}
+
+/// The command that runs `lake.py` for the Spark in `home`.
+fn script(home: &Path, cache: &Path, options: &Options) -> Command {
+    let mut command = Command::new("python3");
+    command
+        .args(["-I", "-c", SCRIPT])
+        .arg(home)
+        .args(options.table_format.map(TableFormat::name))
+        .args(options.warehouse.is_some().then_some("s3a"))
+        .args(io::stderr().is_terminal().then_some("--terminal"))
+        .arg("--cache")
+        .arg(cache.join("jars"));
+    if let Some(url) = &options.jar_repository {
+        command.args(["--repository", url]);
+    }
+    command
+}
+
+fn run_script(home: &Path, arguments: &[&str], options: &Options, stop: &Stop) -> Result<()> {
+    let cache = install::cache_folder()?;
+    let _lock = install::lock(&cache.join("jars"))?;
+    let mut command = script(home, &cache, options);
+    ensure!(
+        run(command.args(arguments), &mut io::stderr(), stop)?,
+        "cannot get the jars for {}. Try again, or name another Maven repository with --jar-repository",
+        describe(options)
+    );
+    Ok(())
+}
+
+/// Runs a program to its end, and copies what it prints to `output`. Returns whether it has succeeded.
+fn run(command: &Command, output: &mut (impl io::Write + Send), stop: &Stop) -> Result<bool> {
+    std::thread::scope(|scope| {
+        let mut program = watchdog::start(command, Duration::ZERO, None, None)?;
+        if let Some(mut printed) = program.take_output() {
+            scope.spawn(move || io::copy(&mut printed, output));
+        }
+        Ok(program.wait(stop, || ())?.success())
+    })
+}
+
+/// Lists the warehouse with the same jars and settings as Spark. Spark itself would retry for minutes, and hide the
+/// cause in a log.
+fn list(home: &Path, warehouse: &str, stop: &Stop) -> Result<String> {
+    say(&format!("checking {warehouse}"));
+    let mut command = Command::new(home.join("bin/spark-class"));
+    command
+        .args(["-XX:TieredStopAtLevel=1", "org.apache.hadoop.fs.FsShell"])
+        .args(["-Dfs.s3a.retry.limit=1", "-Dfs.s3a.attempts.maximum=1"])
+        .args(["-Dfs.s3a.bucket.probe=2", "-ls", "-C", warehouse])
+        .env("SPARK_HOME", home)
+        .env_remove("SPARK_CONF_DIR");
+    let mut output = Vec::new();
+    let is_listed = run(&command, &mut output, stop)?;
+    let output = String::from_utf8_lossy(&output).into_owned();
+    // The metastore creates the folder.
+    if is_listed || output.contains(&format!("`{warehouse}': No such file")) {
+        return Ok(output);
+    }
+    let store = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
+        .into_iter()
+        .find_map(|name| {
+            let url = std::env::var(name).ok().filter(|url| !url.is_empty())?;
+            Some(format!("the store at {name}={url}"))
+        });
+    let store = store.unwrap_or_else(|| "Amazon S3 (AWS_ENDPOINT_URL is not set)".to_owned());
+    bail!("--warehouse {warehouse}: {}", explain(&output, &store))
+}
+
+/// Says why Hadoop could not list the warehouse, and what to do.
+fn explain(output: &str, store: &str) -> String {
+    const KEYS: &str = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE";
+    if output.contains("Unable to load credentials") {
+        format!("there are no keys for {store}. Set {KEYS}")
+    } else if output.contains("Status Code: 403") {
+        format!("{store} refuses the keys, or they may not read this bucket. Check {KEYS}")
+    } else if output.contains("Bucket does not exist") || output.contains("NoSuchBucket") {
+        format!("{store} has no such bucket. Create it first")
+    } else {
+        let cause = output.lines().find_map(|line| line.strip_prefix("ls: "));
+        format!("cannot read from {store}: {}", cause.unwrap_or(output))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::options::tests::parsed;
+
+    /// Runs the script, which must fail, on an imitated Spark. `folder` is its home, the cache and the repository.
+    fn script_error(folder: &Path, spark: &str, arguments: &[&str]) -> String {
+        let home = folder.join(spark);
+        fs::create_dir_all(home.join("jars")).unwrap();
+        fs::write(home.join(format!("jars/spark-core_2.13-{spark}.jar")), "").unwrap();
+        let url = format!("file://{}", folder.display());
+        let options = parsed(&[arguments, &["--jar-repository", &url]].concat()).unwrap();
+        let output = script(&home, folder, &options).output().unwrap();
+        assert!(!output.status.success());
+        String::from_utf8(output.stderr).unwrap()
+    }
+
+    #[test]
+    fn each_format_gets_the_newest_supported_spark_that_has_jars() {
+        let folder = TempDir::new().unwrap();
+        let versions = include_str!("../../spark-plugin/spark-versions");
+        for format in [
+            &[][..],
+            &["--table-format=delta"],
+            &["--table-format=iceberg"],
+        ] {
+            let arguments = [format, &["--warehouse=s3a://b/t"]].concat();
+            let rows = versions.lines().rev();
+            let newest = rows.filter_map(|row| row.split(' ').nth(2)).find(|spark| {
+                script_error(folder.path(), spark, &arguments).starts_with("cannot download")
+            });
+            assert_eq!(newest, Some(parsed(&arguments).unwrap().spark_version()));
+        }
+    }
+
+    #[test]
+    fn a_jar_with_another_checksum_is_taken_neither_from_the_repository_nor_from_the_cache() {
+        let folder = TempDir::new().unwrap();
+        let error = || script_error(folder.path(), "4.1.4", &["--table-format=iceberg"]);
+        let missing = error();
+        let jar = missing.strip_prefix("cannot download file://").unwrap();
+        let jar = Path::new(jar.split_once(": ").unwrap().0);
+        fs::create_dir_all(jar.parent().unwrap()).unwrap();
+        fs::write(jar, "forged").unwrap();
+        assert!(error().contains("has the SHA-256"), "{}", error());
+        let cache = folder.path().join("jars");
+        assert_eq!(fs::read_dir(&cache).unwrap().count(), 0);
+        fs::rename(jar, cache.join(jar.file_name().unwrap())).unwrap();
+        assert_eq!(error(), missing);
+    }
+
+    #[test]
+    fn a_data_folder_keeps_its_format_and_warehouse() {
+        let folder = TempDir::new().unwrap();
+        let check = |arguments: &[&str]| {
+            check_data_folder(folder.path(), &describe(&parsed(arguments).unwrap()))
+        };
+        let refusal = |arguments: &[&str]| check(arguments).unwrap_err().to_string();
+        let delta = "--table-format=delta";
+        assert!(check(&[delta]).unwrap());
+        fs::create_dir(folder.path().join("catalog")).unwrap();
+        assert!(!check(&[]).unwrap());
+        assert!(refusal(&[delta]).contains("made with neither"));
+        let made_with = "--table-format delta --warehouse s3a://b/t";
+        fs::write(folder.path().join(MADE_WITH), made_with).unwrap();
+        assert!(!check(&["--warehouse=s3a://b/t/", delta]).unwrap());
+        for other in [&[][..], &[delta], &[delta, "--warehouse=s3a://b/u"]] {
+            assert!(refusal(other).contains(made_with));
+        }
+    }
+
+    #[test]
+    fn a_new_home_has_no_jars_of_the_last_start_and_leaves_pyspark_alone() {
+        let folder = TempDir::new().unwrap();
+        let (original, home) = (folder.path().join("pyspark"), folder.path().join("home"));
+        for part in ["bin", "jars"] {
+            fs::create_dir_all(original.join(part)).unwrap();
+            fs::write(original.join(part).join("own"), "").unwrap();
+        }
+        link_home(&original, &home, "").unwrap();
+        fs::write(home.join("jars/added"), "").unwrap();
+        link_home(&original, &home, "").unwrap();
+        assert!(home.join("bin/own").exists() && home.join("jars/own").exists());
+        assert!(!home.join("jars/added").exists());
+    }
+}

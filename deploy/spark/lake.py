@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""Adds a table format, or the connector for S3, to an installation of Spark: the jars, and the settings in its folder conf."""
+
+# `libra dev`, the image and deploy/docs/production.md all use this file. So it needs only Python's standard library.
+
+import argparse
+import hashlib
+import http.client
+import sys
+import urllib.request
+from pathlib import Path
+
+REPOSITORY = "https://repo.maven.apache.org/maven2"
+# The part, the versions of Spark, the jar, and its SHA-256.
+JARS = """
+delta 4.1 io.delta:delta-spark_4.1_2.13:4.4.1 ef0e152d6f43a22a4fed7b65a1b7508cee1e20a70f7d301fb53c6a9225e1b979
+delta 4.2 io.delta:delta-spark_4.2_2.13:4.4.1 2b1d2cd411bf0bbced64b96fe621f8ffce7bb6e394c8064ab783fc6edce449be
+delta 4.1,4.2 io.delta:delta-storage:4.4.1 f585818d646cb3625b305270ec24f3e6f0b6ea63ed9bac1ae8f340f8faaeae8f
+delta 4.1,4.2 io.delta:delta-kernel-api:4.4.1 19c93b5e6740bb3001d3deca0b8c3fa5470197c520ffa36ffa58df98e91ae459
+delta 4.1,4.2 io.delta:delta-kernel-defaults:4.4.1 329995bbc9b2e5d74a9a7c9e968574c1e438bbb183aaf1b2c629a87ce8558fe2
+delta 4.1,4.2 io.delta:delta-kernel-unitycatalog:4.4.1 4d92b9248f8a5f9b3043fea2bb7666f0db26f5491e279c30868280be35450368
+delta 4.1,4.2 io.unitycatalog:unitycatalog-client:0.6.0 48257499a86b801a3e2372cec55ac226ca1c1c7eabe5c118e7302f29a1fdbc19
+delta 4.1,4.2 io.unitycatalog:unitycatalog-hadoop:0.6.0 c47b63c961c87102b9e1d63809a0915ba4c86b7652f57c8d39ca3a05b441a150
+iceberg 4.1 org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 3123c3798af642dd537230923548e013ef41cc28b6626e5225808cf5670a0f82
+s3a 4.1 org.apache.hadoop:hadoop-aws:3.4.2 d2d24e6b715b5656b9d238bf13b6682a07e2004dd36aad74a73aeb854319f4d9
+s3a 4.2,4.3 org.apache.hadoop:hadoop-aws:3.5.0 66bd9eefb938b1a1657487324b63c13df2d8b17164a1dd24e0ef37b905bc5baa
+s3a 4.1,4.2,4.3 software.amazon.awssdk:bundle:2.35.4 db4b55f24ad1b4e70f17eb1717a4de76a8dadc5a27d764be7c44ff67b2c1c677
+s3a 4.1,4.2,4.3 software.amazon.s3.analyticsaccelerator:analyticsaccelerator-s3:1.3.1 4959a9747cbb479c73c3ffbcd479bee5b014f8b2880994585a8693fb9d24675e
+"""
+SETTINGS = {
+    "delta": {
+        "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
+        "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+        "spark.sql.sources.default": "delta",
+    },
+    "iceberg": {
+        "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+        # Without a `type` it uses Spark's metastore.
+        "spark.sql.catalog.spark_catalog": "org.apache.iceberg.spark.SparkSessionCatalog",
+        "spark.sql.sources.default": "iceberg",
+    },
+    "s3a": {},
+}
+# These go to core-site.xml, because the metastore does not read Spark's settings. Hadoop fills in the variables.
+S3A = {
+    "fs.s3a.endpoint": "${env.AWS_ENDPOINT_URL_S3:-${env.AWS_ENDPOINT_URL:-}}",
+    "fs.s3a.endpoint.region": "${env.AWS_REGION:-${env.AWS_DEFAULT_REGION:-us-east-1}}",
+    # Few stores but Amazon's have a host name for each bucket.
+    "fs.s3a.path.style.access": "true",
+    # Hadoop's own providers do not know AWS_PROFILE.
+    "fs.s3a.aws.credentials.provider": "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
+    # Other programs, and catalogs of Iceberg, write locations as s3://.
+    "fs.s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
+}
+BAR_WIDTH = 20
+
+
+def jars_of(part, home):
+    """Name and checksum of each jar of a part, for the Spark in `home`."""
+    core = next(home.glob("jars/spark-core_*.jar"), None)
+    if not core:
+        sys.exit(f"{home} is not a Spark: it has no jars/spark-core_*.jar")
+    spark = ".".join(core.name.split("-")[2].split(".")[:2])
+    rows = [line.split()[1:] for line in JARS.splitlines() if line.startswith(f"{part} ")]
+    allowed = sorted({version for versions, _, _ in rows for version in versions.split(",")})
+    if spark not in allowed:
+        sys.exit(f"{part} has no jars for Spark {spark}, which is in {home}; allowed: Spark {', '.join(allowed)}")
+    return [(name, checksum) for versions, name, checksum in rows if spark in versions.split(",")]
+
+
+def sha256(path):
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def download(url, path, is_terminal):
+    with urllib.request.urlopen(url, timeout=60) as answer, path.open("wb") as file:
+        total, shown = int(answer.headers.get("Content-Length", 0)), 0
+        while chunk := answer.read(1 << 20):
+            file.write(chunk)
+            done = file.tell()
+            filled = BAR_WIDTH * done // max(total, done)
+            line = f"[{'#' * filled:{BAR_WIDTH}}] {done / 1e6:5.1f} of {max(total, done) / 1e6:5.1f} MB {path.stem}"
+            # A log gets a line for each quarter.
+            if is_terminal or filled * 4 // BAR_WIDTH > shown:
+                print(line, end="\r" if is_terminal else "\n", file=sys.stderr, flush=True)
+                shown = filled * 4 // BAR_WIDTH
+        if is_terminal:
+            print(file=sys.stderr)
+        if file.tell() < total:
+            raise OSError(f"the connection ended after {file.tell()} of {total} bytes")
+
+
+def fetch(name, checksum, folder, options):
+    """Returns the path of the jar in `folder`. Downloads the jar if it is missing or damaged."""
+    group, artifact, version = name.split(":")
+    jar = folder / f"{artifact}-{version}.jar"
+    if jar.is_file() and sha256(jar) == checksum:
+        return jar
+    url = "/".join([options.repository.rstrip("/"), *group.split("."), artifact, version, jar.name])
+    new = folder / f"{jar.name}.part"
+    folder.mkdir(parents=True, exist_ok=True)
+    try:
+        download(url, new, options.terminal)
+        if (found := sha256(new)) != checksum:
+            sys.exit(f"{url} has the SHA-256 {found}, but must have {checksum}")
+        return new.replace(jar)
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        sys.exit(f"cannot download {url}: {error}")
+    finally:
+        new.unlink(missing_ok=True)
+
+
+def configure(conf, part):
+    """Writes the settings of a part. What the operator has set stays as it is."""
+    conf.mkdir(exist_ok=True)
+    with open(conf / "spark-defaults.conf", "a+", encoding="utf-8") as file:
+        file.seek(0)
+        lines = {line.replace("=", " ").split()[0]: line for line in file if line.strip(" =\t\n")}
+        for key, value in SETTINGS[part].items():
+            if key not in lines:
+                file.write(f"\n{key} {value}\n")
+            elif value not in lines[key]:
+                print(f"warning: {file.name} sets {key} already; {part} needs {value}", file=sys.stderr)
+    if part == "s3a":
+        site = conf / "core-site.xml"
+        rows = "".join(f"  <property><name>{key}</name><value>{value}</value></property>\n" for key, value in S3A.items())
+        if not site.exists():
+            site.write_text(f"<configuration>\n{rows}</configuration>\n")
+        elif rows not in site.read_text():
+            print(f"warning: {site} exists already, so it does not get these settings:\n{rows}", file=sys.stderr)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("home", type=Path, metavar="SPARK_HOME")
+    parser.add_argument("parts", nargs="+", choices=SETTINGS)
+    parser.add_argument("--repository", metavar="URL", default=REPOSITORY, help="a Maven repository; default: %(default)s")
+    parser.add_argument("--cache", type=Path, metavar="FOLDER", help="keeps the jars there; Spark gets links")
+    parser.add_argument("--download-only", action="store_true", help="writes no links and no settings")
+    parser.add_argument("--terminal", action="store_true", default=sys.stderr.isatty(), help="draws each bar in one line")
+    options = parser.parse_args()
+    if {"delta", "iceberg"} <= set(options.parts):
+        parser.error("delta and iceberg: allowed is one of them, because each replaces Spark's catalog")
+    folder = options.home / "jars"
+    wanted = [jar for part in options.parts for jar in jars_of(part, options.home)]
+    jars = [fetch(name, checksum, options.cache or folder, options) for name, checksum in wanted]
+    if options.download_only:
+        return
+    for jar in jars:
+        if not (folder / jar.name).exists():
+            (folder / jar.name).symlink_to(jar.absolute())
+    for part in options.parts:
+        configure(options.home / "conf", part)
+
+
+main()
