@@ -1,5 +1,5 @@
-# Changes compose.yaml: tables are Delta tables, in an object store. The bucket must exist, and the containers must
-# reach the store's address. From the root of the repository:
+# Changes compose.yaml: tables are Delta tables, in an object store. The bucket must exist, and the
+# containers must reach the store's address. From the root of the repository:
 #
 #   export LAKE_WAREHOUSE=s3a://lake/tables AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…
 #   export AWS_ENDPOINT_URL=https://store.example      # not for Amazon S3

@@ -37,6 +37,8 @@ SETTINGS = {
         "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
         # Without a `type` it uses Spark's metastore.
         "spark.sql.catalog.spark_catalog": "org.apache.iceberg.spark.SparkSessionCatalog",
+        # With the default of 4, one of six INSERTs at the same time can fail.
+        "spark.sql.catalog.spark_catalog.table-default.commit.retry.num-retries": "20",
         "spark.sql.sources.default": "iceberg",
     },
     "s3a": {},

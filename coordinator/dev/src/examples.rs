@@ -33,7 +33,7 @@ pub(crate) const TABLES: [(&str, &str); 2] = [
     ),
 ];
 /// A statement that needs a table format.
-const MERGE: &str = "MERGE INTO mydata t USING range(1, 4) s ON t.id = s.id WHEN MATCHED THEN UPDATE SET amount = 0";
+const MERGE: &str = "MERGE INTO mydata t USING (SELECT 1 AS id) s ON t.id = s.id WHEN MATCHED THEN UPDATE SET amount = 0";
 /// The session that creates the tables in ISOLATED mode.
 const TABLES_SESSION: &str = "libra-dev";
 /// The example sessions for the option `--isolated`. Each session has its own application.

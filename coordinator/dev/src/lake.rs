@@ -236,6 +236,8 @@ fn explain(output: &str, store: &str) -> String {
         format!("{store} has no such bucket. Create it first")
     } else {
         let cause = output.lines().find_map(|line| line.strip_prefix("ls: "));
+        // Hadoop says it twice.
+        let cause = cause.and_then(|line| line.split(" (SDK Attempt").next());
         format!("cannot read from {store}: {}", cause.unwrap_or(output))
     }
 }

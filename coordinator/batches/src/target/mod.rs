@@ -16,8 +16,9 @@ use libra_proto::types::BatchId;
 
 /// The main class of a driver, in Libra's plug-in.
 const CLASS: &str = "org.libra.spark.BatchDriver";
-/// The driver only starts the user's program and copies its output, so it needs little memory.
-const JAVA_OPTIONS: [&str; 3] = ["-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// The driver only starts the user's program and copies its output, so it needs little memory. But Java keeps the
+/// index of each of Spark's jars in the heap: with Amazon's SDK among them, a driver begins with 80 MB.
+const JAVA_OPTIONS: [&str; 3] = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Everything that the driver of a batch needs.

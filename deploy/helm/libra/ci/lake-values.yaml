@@ -1,10 +1,10 @@
 # Sessions with Spark applications of their own, and Delta tables in an object store (deploy/docs/lake.md).
-# The Secret `lake` has the store's keys as `id` and `secret`. Both images need Delta and the connector for S3:
+# The Secret `lake` has the store's keys as `id` and `secret`. Both images need Delta and s3a:
 #
 #   docker build -f deploy/spark/Dockerfile --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a' \
 #     -t whereq/libra-spark:4.2.1-delta .
-#   docker build -f deploy/Dockerfile --target with-spark --build-arg SPARK_BASE=whereq/libra-spark:4.2.1-delta \
-#     -t whereq/libra-with-spark:delta .
+#   docker build -f deploy/Dockerfile --target with-spark \
+#     --build-arg SPARK_BASE=whereq/libra-spark:4.2.1-delta -t whereq/libra-with-spark:delta .
 image:
   tag: delta
 launch:
