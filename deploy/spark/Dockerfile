@@ -17,6 +17,9 @@
 #
 #   --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a'
 #   --build-arg PYSPARK_VERSION=4.1.4 --build-arg 'LAKE=iceberg s3a'
+#
+# Give Iceberg a metastore that runs by itself. With that of compose.yaml or of the chart, set
+# spark.hadoop.iceberg.engine.hive.lock-enabled=false, as `libra dev` does.
 ARG BASE=docker.io/library/debian:bookworm-slim
 
 FROM ${BASE} AS build
