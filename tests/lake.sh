@@ -1,18 +1,23 @@
 #!/usr/bin/env bash
-# Installs an object store, and the jars of s3a, Delta Lake and Iceberg for Spark 4.1. Prints the variables that name them:
+# Installs two object stores, and the jars of s3a, Delta Lake and Iceberg for Spark 4.1. Prints the variables that name them:
 #
 #   eval "$(tests/lake.sh)"
 #
-# Needs Maven. SeaweedFS (`weed`) must be installed, or else micromamba, which gets it from conda-forge.
+# Needs Maven. MinIO and SeaweedFS must be installed, or else micromamba, which gets them from conda-forge.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-seaweed="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/seaweedfs"
-if ! weed="$(PATH="$seaweed/bin:$PATH" command -v weed)"; then
-  command -v micromamba >/dev/null || { echo "these tests need SeaweedFS 4.18 (weed), or micromamba to install it" >&2; exit 1; }
-  micromamba create --quiet --yes --prefix "$seaweed" --channel conda-forge seaweedfs=4.18 >&2
-  weed="$seaweed/bin/weed"
-fi
+# program NAME PACKAGE VERSION: prints its path.
+program() {
+  local there="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/$2"
+  if ! PATH="$there/bin:$PATH" command -v "$1"; then
+    command -v micromamba >/dev/null || { echo "these tests need $1 $3, or micromamba to install it" >&2; return 1; }
+    micromamba create --quiet --yes --prefix "$there" --channel conda-forge "$2=$3" >&2 && echo "$there/bin/$1"
+  fi
+}
+
+minio="$(program minio minio-server 2025.01.20.14.49.07)"
+weed="$(program weed seaweedfs 4.18)"
 jars=''
 for artifact in io.delta:delta-{spark_4.1_2.13,storage,kernel-{api,defaults,unitycatalog}}:4.4.1 \
   io.unitycatalog:unitycatalog-{client,hadoop}:0.6.0 org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 \
@@ -21,4 +26,5 @@ for artifact in io.delta:delta-{spark_4.1_2.13,storage,kernel-{api,defaults,unit
   jars+="${jars:+:}$(./jar.sh "$artifact")"
 done
 committers="$(./jar.sh org.apache.spark:spark-hadoop-cloud_2.13:4.1.4)"
-printf 'export LIBRA_TEST_WEED=%q LIBRA_TEST_LAKE=%q LIBRA_TEST_CLOUD_COMMITTERS=%q\n' "$weed" "$jars" "$committers"
+printf 'export LIBRA_TEST_MINIO=%q LIBRA_TEST_WEED=%q LIBRA_TEST_LAKE=%q LIBRA_TEST_CLOUD_COMMITTERS=%q\n' \
+  "$minio" "$weed" "$jars" "$committers"

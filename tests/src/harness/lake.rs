@@ -31,13 +31,15 @@ const FORMAT_SETTINGS: &str = "
     spark.databricks.delta.snapshotPartitions=1
     spark.sql.shuffle.partitions=2";
 
-/// `SeaweedFS` with its S3 API and its REST catalog for Iceberg. It has the empty buckets `lake` and `team`.
+/// `MinIO` with the empty buckets `lake` and `team`, and `SeaweedFS` with a REST catalog for Iceberg and its bucket.
+///
+/// `SeaweedFS` alone does not do: it still lists deleted folders, and then plain Spark's commits fail.
 #[derive(Debug)]
 pub struct ObjectStore {
     /// Clients reach the store through this proxy.
     pub proxy: StoreProxy,
     catalog_port: u16,
-    _process: GroupProcess,
+    _processes: [GroupProcess; 2],
     _dir: TempDir,
 }
 
@@ -48,7 +50,7 @@ impl ObjectStore {
     /// Starts it and waits until it answers.
     ///
     /// # Errors
-    /// If `LIBRA_TEST_WEED` is not set, or the store does not answer within two minutes.
+    /// If a variable of `tests/lake.sh` is not set, or the store does not answer within two minutes.
     pub async fn start() -> Result<Self> {
         let (weed, dir) = (required("LIBRA_TEST_WEED")?, tempfile::tempdir()?);
         let users = json!({"identities": [{
@@ -74,6 +76,7 @@ impl ObjectStore {
             port(unused)?;
         }
         let process = GroupProcess::start("the store", command, &dir.path().join("log"))?;
+        let (minio, minio_port) = Self::start_minio(dir.path()).await?;
         until("the store to answer", READY_WITHIN, || async {
             let answers = |port| std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
             Ok(answers(s3_port) && answers(catalog_port))
@@ -82,8 +85,7 @@ impl ObjectStore {
 
         // The catalog keeps its tables in the bucket `warehouse`.
         let script = format!(
-            "printf '%s\\n' 's3.bucket.create -name lake' 's3.bucket.create -name team' \
-             's3tables.bucket -create -name warehouse -account admin' |
+            "printf '%s\\n' 's3tables.bucket -create -name warehouse -account admin' |
              \"$0\" shell -master=127.0.0.1:{master} -filer=127.0.0.1:{filer}"
         );
         let mut shell = Command::new("sh");
@@ -92,17 +94,41 @@ impl ObjectStore {
         shell.ended(READY_WITHIN).await?;
         ensure!(shell.printed()?.contains("ARN"), "{}", shell.tail(20));
         Ok(Self {
-            proxy: StoreProxy::start(s3_port).await?,
+            proxy: StoreProxy::start([minio_port, s3_port]).await?,
             catalog_port,
-            _process: process,
+            _processes: [minio, process],
             _dir: dir,
         })
+    }
+
+    async fn start_minio(dir: &Path) -> Result<(GroupProcess, u16)> {
+        for bucket in ["minio/lake", "minio/team"] {
+            std::fs::create_dir_all(dir.join(bucket))?;
+        }
+        let port = free_port()?;
+        let mut command = Command::new(required("LIBRA_TEST_MINIO")?);
+        command
+            .current_dir(dir)
+            .args(["server", "minio", "--certs-dir", "certs", "--address"]);
+        command.arg(format!("127.0.0.1:{port}")).envs([
+            ("MINIO_ROOT_USER", Self::ACCESS_KEY),
+            ("MINIO_ROOT_PASSWORD", Self::SECRET_KEY),
+            ("MINIO_BROWSER", "off"),
+            ("MINIO_UPDATE", "off"),
+        ]);
+        let process = GroupProcess::start("MinIO", command, &dir.join("minio.log"))?;
+        until("MinIO to answer", READY_WITHIN, || async {
+            Ok(process.printed()?.contains("API: http"))
+        })
+        .await?;
+        Ok((process, port))
     }
 
     fn hadoop_settings(&self) -> Vec<(String, String)> {
         let url = self.proxy.url();
         let settings = [
             ("endpoint", url.as_str()),
+            ("bucket.warehouse.endpoint", &self.proxy.urls[1]),
             ("endpoint.region", "us-east-1"),
             ("path.style.access", "true"),
             ("access.key", Self::ACCESS_KEY),

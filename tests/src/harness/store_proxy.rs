@@ -25,9 +25,9 @@ struct State {
 
 /// The proxy. A request is written as its method and target, such as `PUT /lake/t/_SUCCESS`.
 pub struct StoreProxy {
-    port: u16,
+    pub(super) urls: Vec<String>,
     state: Arc<Mutex<State>>,
-    _task: JoinSet<()>,
+    _tasks: JoinSet<()>,
 }
 
 /// A request that reaches the store only when this value is dropped.
@@ -43,27 +43,30 @@ impl fmt::Debug for StoreProxy {
 }
 
 impl StoreProxy {
-    pub(super) async fn start(store_port: u16) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let port = listener.local_addr()?.port();
-        let state = Arc::default();
-        let (mut task, shared) = (JoinSet::new(), Arc::clone(&state));
-        task.spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(forward(client, store_port, Arc::clone(&shared)));
-            }
-        });
+    /// Starts one listener for each of two stores.
+    pub(super) async fn start(store_ports: [u16; 2]) -> Result<Self> {
+        let (mut urls, mut tasks, state) = (Vec::new(), JoinSet::new(), Arc::default());
+        for store_port in store_ports {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            urls.push(format!("http://{}", listener.local_addr()?));
+            let state = Arc::clone(&state);
+            tasks.spawn(async move {
+                while let Ok((client, _)) = listener.accept().await {
+                    tokio::spawn(forward(client, store_port, Arc::clone(&state)));
+                }
+            });
+        }
         Ok(Self {
-            port,
+            urls,
             state,
-            _task: task,
+            _tasks: tasks,
         })
     }
 
-    /// The address for clients of the store.
+    /// The address for clients of the first store.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.port)
+        self.urls[0].clone()
     }
 
     /// Returns the requests since the last call.

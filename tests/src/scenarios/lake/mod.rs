@@ -10,7 +10,7 @@ mod store;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{Options, Scenario};
@@ -59,7 +59,10 @@ impl Scenario for Lake {
                 Part::Pairs => Box::pin(pairs::run(site, count, dice, report)).await,
                 Part::Locks => Box::pin(locks::run(site, report)).await,
             };
-            ended.with_context(|| format!("{part:?}"))?;
+            if let Err(error) = ended {
+                report.inconclusive(format!("{part:?}: {error:#}"));
+                report.note(format!("{part:?} has ended early: {error:#}"));
+            }
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ public final class BatchWatchdog {
       read -r _ && exit
       exec </dev/null
       for _ in 1 2 3 4 5 6 7 8 9 10; do
-        "$SPARK_LIBRA_JAVA" -Xmx64m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$SPARK_LIBRA_CLASS_PATH" "$@" && exit
+        "$SPARK_LIBRA_JAVA" -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$SPARK_LIBRA_CLASS_PATH" "$@" && exit
         sleep 1
       done
       """;
