@@ -6,7 +6,7 @@ use anyhow::Result;
 use libra_tests::scenarios::run;
 
 /// The seed is the commit, so each commit tries other statements, and a failure can be repeated.
-fn seed() -> Result<u32> {
+pub(crate) fn seed() -> Result<u32> {
     let commit = Command::new("git").args(["rev-parse", "HEAD"]).output()?;
     let digits: String = String::from_utf8(commit.stdout)?.chars().take(7).collect();
     // A copy of the sources has no commit.

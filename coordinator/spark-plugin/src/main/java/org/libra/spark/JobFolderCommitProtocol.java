@@ -151,10 +151,11 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         hasCloudCommitter
             ? orThrow(() -> Committers.ofObjectStore(new Path(table), context, false))
             : super.setupCommitter(context);
+    // The committers of s3a delete the table's whole _temporary, so their jobs keep out of it.
     Path path =
         committer instanceof FileOutputCommitter it
             ? it.getJobAttemptPath(context)
-            : FileOutputCommitter.getJobAttemptPath(context, new Path(table));
+            : FileOutputCommitter.getJobAttemptPath(context, stagingDir());
     folder = orThrow(() -> new JobFolder(path, conf));
     // Create the job's folder here, because create() retries. Hadoop's committer does not retry,
     // and would fail if another job removed _temporary at that moment.
@@ -178,10 +179,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
     Configuration conf = job.getConfiguration();
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
-    boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions;
-    // An unknown committer may delete _temporary, and the lock's files with it.
+    boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
+    // Other committers may delete _temporary, and the lock's files with it.
     Supplier<Path> lockFolder =
-        folder == null ? null : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
+        folder == null || hasCloudCommitter ? null : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
     try (ClusterLock taken =
         ClusterLock.take(
             Folders.registryName(files(job).makeQualified(new Path(table))),
@@ -411,11 +412,11 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private void removeFolders(JobContext job) {
     try {
-      // Spark's commit deletes the staging folder, where a dynamic overwrite has its job folder.
+      // Spark's commit deletes the staging folder, where some jobs have their job folder.
       if (!isCommitted) {
         files(job).delete(stagingDir(), true);
       }
-      if (!replacesPartitions) {
+      if (!replacesPartitions && !hasCloudCommitter) {
         folder.remove();
       } else if (LockPlace.current().hasFiles()) {
         // A dynamic partition overwrite keeps only lock files in the table's _temporary folder. The

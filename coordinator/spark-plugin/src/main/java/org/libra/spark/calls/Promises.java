@@ -1,5 +1,7 @@
 package org.libra.spark.calls;
 
+import java.util.Arrays;
+import org.libra.spark.grants.Grants;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
@@ -22,6 +24,8 @@ final class Promises {
   private static final String CANCEL = "A cancelled write has written nothing";
   private static final String FRESH = "A read sees the last write";
   private static final String WHOLE = "A read sees all of a write or none";
+
+  private static final String RIGHTS = "Rights protect the data";
 
   private final List<PromiseReport> reports = new ArrayList<>();
 
@@ -49,7 +53,18 @@ final class Promises {
           promises.reports.stream().filter(it -> it.promise().equals(promise)).toList();
       all.addAll(limits.isEmpty() ? List.of(new PromiseReport(promise, "holds", "", "")) : limits);
     }
+    if (Grants.current().mode == Grants.Mode.ON) {
+      all.add(checkKeys(context.conf()));
+    }
     return all;
+  }
+
+  private static PromiseReport checkKeys(SparkConf conf) {
+    boolean hasKey = System.getenv("AWS_SECRET_ACCESS_KEY") != null
+        || Arrays.stream(conf.getAll()).anyMatch(it -> it._1().matches(".*(secret[.]key|secret-access-key|account[.]key.*)"));
+    return hasKey
+        ? new PromiseReport(RIGHTS, "off", "a key of the object store is in Spark's settings or environment, which its sessions share", "give Spark a role, or a credentials file (deploy/docs/production.md)")
+        : new PromiseReport(RIGHTS, "holds", "", "");
   }
 
   private void checkCommitters(SparkConf conf) {

@@ -1,0 +1,76 @@
+package org.libra.spark.locks;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.QueuedLock;
+import org.libra.spark.protocol.LockMessages.Report;
+
+@Timeout(60)
+class RegistryClientTest {
+  private final RegistryClient client = new RegistryClient("r");
+
+  private static Answer answer(Report report, QueuedLock... locks) {
+    return new Answer("r", report.process(), report.sequence(), List.of(locks), Map.of(), 0, List.of(), List.of());
+  }
+
+  private static Answer versions(Map<String, Long> versions, long floor, String... changing) {
+    return new Answer("r", "", 0, List.of(), versions, floor, List.of(changing), List.of());
+  }
+
+  @Test
+  void aLateGrantDoesNotAllowPublishingUnderALostLock() throws Exception {
+    RegistryClient.Lock lock = client.request("t", true);
+    Report report = client.exchange(null);
+    Answer grant = answer(report, new QueuedLock(report.locks().get(0).id(), 7, List.of()));
+    FutureTask<Void> writer = new FutureTask<>(() -> {
+      lock.awaitGrant();
+      lock.beginPublishing();
+      return null;
+    });
+    new Thread(writer).start();
+    while (!report.locks().get(0).isPublishing()) {
+      report = client.exchange(grant);
+    }
+    assertEquals(7, report.locks().get(0).ticket());
+    client.exchange(grant);
+    client.exchange(answer(report));
+    assertEquals(IOException.class, assertThrows(ExecutionException.class, writer::get).getCause().getClass());
+  }
+
+  @Test
+  void aWaiterThatWasDroppedAsksAgain() throws Exception {
+    client.request("t", true);
+    Report first = client.exchange(null);
+    Report second = client.exchange(answer(first));
+    assertEquals(first.locks(), second.locks());
+    assertTrue(second.sequence() > first.sequence());
+  }
+
+  @Test
+  void withoutAnAnswerAFolderHasNoVersion() throws Exception {
+    assertNull(client.versionOf("s3a://b/t/", System.nanoTime()));
+  }
+
+  @Test
+  void aChangeCountsForTheFoldersAboveAndBelow() {
+    FolderVersions folders = new FolderVersions("r");
+    folders.update(versions(Map.of("s3a://b/t/day=1/", 5L, "s3a://b/db/", 6L), 2, "s3a://b/u/day=1/"));
+    assertEquals(5, folders.of("s3a://b/t/").number());
+    assertEquals(6, folders.of("s3a://b/db/t/").number());
+    assertEquals(2, folders.of("s3a://b/t2/").number());
+    assertNull(folders.of("s3a://b/u/"));
+    folders.update(versions(Map.of("s3a://b/db/", 3L), 0));
+    assertEquals(6, folders.of("s3a://b/db/").number(), "a late answer");
+  }
+}
