@@ -112,7 +112,9 @@ impl Metastore {
         .await
     }
 
-    fn uri(&self) -> String {
+    /// Its address for clients.
+    #[must_use]
+    pub fn uri(&self) -> String {
         format!("thrift://127.0.0.1:{}", self.port)
     }
 

@@ -1,3 +1,3 @@
 //! Tables on an object store, and tables of Delta Lake and Iceberg. `tests/run slow lake` provides what they need.
 
-mod iceberg;
+mod formats;

@@ -1,103 +1,134 @@
-"""Two users of the same Iceberg tables: `two_users.py REST CONNECT FLIGHT`. Fails at the first wrong result.
+"""Two users share tables of Delta and Iceberg, on two Spark servers and in a batch. Rights are on."""
 
-REST is a URL, CONNECT and FLIGHT are HOST:PORT. Each port is a session of its own in Spark.
-"""
-
-import json
-import logging
-import sys
-import urllib.request
+import os
+import subprocess
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from adbc_driver_flightsql import dbapi
-from pyspark.sql.connect.session import SparkSession
+from common import PORTS, SCHEMA, TOKENS, admin, alice, authors, call, create_schemas, equal, eventually, run_cases, session
 
-REST, CONNECT, FLIGHT = sys.argv[1:]
-# PySpark prints the server's stack trace of each error.
-logging.disable()
-
-
-class User:
-    def __init__(self, name):
-        self.name = name
-        self.spark = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id={name}").create()
-        header = {"adbc.flight.sql.rpc.call_header.x-libra-user": name}
-        self.connection = dbapi.connect(f"grpc+tcp://{FLIGHT}", autocommit=True, db_kwargs=header)
-
-    def rest(self, sql):
-        headers = {"Content-Type": "application/json", "X-Libra-User": self.name}
-        url = f"{REST}/api/v1/sessions/default/statements?wait=60"
-        request = urllib.request.Request(url, json.dumps({"code": sql}).encode(), headers)
-        statement = json.load(urllib.request.urlopen(request, timeout=90))
-        if statement["state"] != "succeeded":
-            raise RuntimeError(f"{statement['state']}: {statement.get('error')}")
-        return statement["result"]["rows"]
-
-    def pyspark(self, sql):
-        return [list(row) for row in self.spark.sql(sql).collect()]
-
-    def flight(self, sql):
-        with self.connection.cursor() as cursor:
-            cursor.execute(sql)
-            return [list(row) for row in cursor.fetchall()]
+TABLES = {"delta": f"spark_catalog.{SCHEMA}.orders", "iceberg": f"ice.{SCHEMA}.orders"}
+# With them, a DELETE leaves the files as they are.
+PROPERTIES = {"delta": "delta.enableDeletionVectors = true", "iceberg": "'write.delete.mode' = 'merge-on-read'"}
 
 
-PORTS = [User.rest, User.pyspark, User.flight]
-ana, ben = User("ana"), User("ben")
+def server(spark):
+    return "sc://127.0.0.1:" + spark.conf.get("spark.connect.grpc.binding.port")
 
 
-def equal(found, expected, what):
-    assert found == expected, f"{what}: {found}, not {expected}"
+def total(frame):
+    return sum(row.id for row in frame.collect())
 
 
-def each_port_writes_what_the_others_read(write):
-    table = f"db.by_{write.__name__}"
-
-    def change(sql, rows):
-        """Runs a statement of Ana. Ben must see these rows at once."""
-        write(ana, sql)
-        for read in PORTS:
-            found = read(ben, f"SELECT id, state FROM ice.{table} ORDER BY id")
-            equal(found, rows, f"{read.__name__} after `{sql}` by {write.__name__}")
-
-    change(f"CREATE TABLE ice.{table} (id INT, state STRING) USING iceberg", [])
-    change(f"INSERT INTO ice.{table} VALUES (1, 'new'), (2, 'new')", [[1, "new"], [2, "new"]])
-    merged = [[1, "new"], [2, "paid"], [3, "new"]]
-    change(
-        f"MERGE INTO ice.{table} AS t USING (SELECT * FROM VALUES (2, 'paid'), (3, 'new') AS s (id, state)) AS s"
-        " ON t.id = s.id WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *",
-        merged,
-    )
-    first = write(ana, f"SELECT snapshot_id FROM ice.{table}.snapshots ORDER BY committed_at")[0][0]
-    count = write(ana, f"SELECT count(*) FROM ice.{table} VERSION AS OF {first}")
-    equal(count, [[2]], f"time travel by {write.__name__}")
-    change(f"CALL ice.system.rewrite_data_files(table => '{table}', options => map('rewrite-all', 'true'))", merged)
+def create(spark, table, using):
+    spark.sql(f"CREATE TABLE {table} USING {using} TBLPROPERTIES ({PROPERTIES[using]}) AS SELECT * FROM range(1, 3, 1, 1)")
 
 
-def of_writers_at_once_only_one_succeeds():
-    ana.rest("CREATE TABLE ice.db.counter USING iceberg AS SELECT 0 AS n")
+def a_reader_sees_each_write_of_the_other_server(using, writer, reader):
+    t = TABLES[using] + "_read"
+    create(writer, t, using)
+    frame = reader.table(t)
+    frame.createOrReplaceTempView("of_frame")
+    reader.sql(f"CREATE OR REPLACE TEMPORARY VIEW of_sql AS SELECT * FROM {t}")
+    ports = [port("bob") for port in PORTS]
+    reads = [lambda: total(frame), *(lambda name=name: total(reader.sql(f"FROM {name}")) for name in ("of_frame", "of_sql", t))]
+    through_ports = [lambda run=run: int(run(f"SELECT sum(id) FROM {t}")[0][0]) for run in ports]
+    equal({read() for read in reads + through_ports}, {3})
+    writer.sql(f"INSERT INTO {t} VALUES (10)")
+    equal([read() for read in reads + through_ports], 7 * [13], "after an INSERT")
+
+    reader.sql(f"CACHE TABLE {t}")
+    # Each way to read comes first after a write, because it refreshes the cache for the others.
+    writes = [f"DELETE FROM {t} WHERE id = 1", *3 * [f"INSERT INTO {t} VALUES (10)"]]
+    for sql, read, expected in zip(writes, reads, [12, 22, 32, 42]):
+        writer.sql(sql)
+        equal(read(), expected, "cached")
+    assert "InMemoryRelation" in reader.sql(f"EXPLAIN SELECT * FROM {t}").first()[0], "not cached any more"
+    writer.sql(f"ALTER TABLE {t} ADD COLUMNS (more INT)")
+    equal(reader.sql(f"SELECT * FROM {t} LIMIT 1").columns, ["id", "more"])
+    writer.sql(f"DROP TABLE {t}")
+    create(writer, t, using)
+    equal(reads[-1](), 3, "a new table of that name")
+    for view in ("of_frame", "of_sql"):
+        reader.catalog.dropTempView(view)
+
+
+def updates_at_the_same_time_count_only_if_they_succeed():
+    t = f"ice.{SCHEMA}.counter"
+    alice(f"CREATE TABLE {t} USING iceberg AS SELECT 0 AS n")
 
     def update(run):
         try:
-            run("UPDATE ice.db.counter SET n = n + 1")
+            run(f"UPDATE {t} SET n = n + 1")
         except Exception as error:
             assert "Found conflicting files" in str(error), error
             return 0
         return 1
 
-    writers = 4 * [[ana.rest, ben.pyspark, ben.flight]]
+    writers = [port("alice") for port in PORTS]
     with ThreadPoolExecutor() as threads:
-        succeeded = [sum(threads.map(update, at_once)) for at_once in writers]
-    equal(ana.rest("SELECT n FROM ice.db.counter"), [[sum(succeeded)]], f"successful updates {succeeded}")
+        succeeded = [sum(threads.map(update, writers)) for _ in range(3)]
+    equal(alice(f"SELECT n FROM {t}"), [(sum(succeeded),)], f"successful updates {succeeded}")
     assert min(succeeded) < 3, "no conflict"
 
 
-try:
-    for port in PORTS:
-        each_port_writes_what_the_others_read(port)
-    of_writers_at_once_only_one_succeeds()
-finally:
-    # Threads of open sessions would keep the process alive.
-    for user in (ana, ben):
-        user.spark.stop()
-        user.connection.close()
+def a_batch_is_in_the_history_and_in_the_logs_of_its_tables():
+    delta, iceberg = TABLES.values()
+    admin("GRANT CODE TO bob")
+    statements = [
+        f"MERGE INTO {delta} t USING {iceberg} s ON t.id = s.id WHEN MATCHED THEN UPDATE SET *",
+        f"INSERT INTO {iceberg} VALUES (0)",
+    ]
+    body = {"file": f"local:{Path(__file__).resolve().with_name('batch.py')}", "args": statements}
+    path = "batches/" + call("bob", "POST", "batches", body)["batchId"]
+    eventually(lambda: call("bob", "GET", path)["state"] in ("succeeded", "failed"), True, "the batch has ended", 300)
+    admin("REVOKE CODE FROM bob")
+    batch = call("bob", "GET", path)
+    equal(batch["state"], "succeeded", batch.get("error"))
+    equal([set(batch["reads"]), set(batch["writes"])], 2 * [{delta, iceberg}])
+    for using, table in TABLES.items():
+        equal(authors(table, using), ["alice", "bob"], using)
+
+
+def a_session_moves_with_its_views(writer, reader):
+    delta, iceberg = TABLES.values()
+    writer.sql(f"ALTER TABLE {iceberg} CREATE TAG old")
+    expected = {}
+    for using, version in [("delta", "0"), ("iceberg", "old")]:
+        t = TABLES[using]
+        reader.table(t).where("id > 1").createTempView(f"{using}_frame")
+        reader.sql(f"CREATE TEMPORARY VIEW {using}_sql AS SELECT * FROM {t}")
+        reader.read.option("versionAsOf", version).table(t).createTempView(f"{using}_old")
+        writer.sql(f"INSERT INTO {t} VALUES (10)")
+        expected |= {f"{using}_frame": 12, f"{using}_sql": 13, f"{using}_old": 3}
+    reader.read.format("iceberg").load(iceberg).union(reader.table(delta)).createTempView("united")
+    expected["united"] = 26
+    old = server(reader)
+    with tempfile.NamedTemporaryFile("w") as token:
+        print(TOKENS["admin"], file=token, flush=True)
+        command = [os.environ["LIBRA_TEST_BIN"], "admin", "--token-file", token.name, "endpoints"]
+        subprocess.run([*command, "drain", old], check=True)
+        try:
+            eventually(lambda: server(reader), server(writer), "the session's server", 60)
+        finally:
+            subprocess.run([*command, "undrain", old], check=True)
+    equal({view: total(reader.table(view)) for view in expected}, expected)
+
+
+def cases():
+    create_schemas("spark_catalog", "ice")
+    for catalog in ("spark_catalog", "ice"):
+        admin(f"GRANT SELECT ON SCHEMA {catalog}.{SCHEMA} TO bob")
+    writer = session("alice")
+    first = server(writer)
+    reader = next(it for it in (session("bob") for _ in range(50)) if server(it) != first)
+    for using, table in TABLES.items():
+        create(writer, table, using)
+        yield a_reader_sees_each_write_of_the_other_server, using, writer, reader
+    yield (updates_at_the_same_time_count_only_if_they_succeed,)
+    yield (a_batch_is_in_the_history_and_in_the_logs_of_its_tables,)
+    yield a_session_moves_with_its_views, writer, reader
+
+
+run_cases(cases())

@@ -3,8 +3,7 @@
 Alice owns the tables, Bob owns nothing. The ports take turns with SQL. With LIBRA_TEST_REPEATS each kind goes through
 all of them.
 
-See `users.py` for the arguments. One more follows: `spark` for tables of Spark's own catalog, or `iceberg` for those of
-the catalog `ice`.
+See `users.py` for the arguments.
 """
 
 import os
@@ -22,7 +21,6 @@ USERS = through_all_ports()
 FILES = Path(tempfile.mkdtemp())
 DATABASE = "jdbc:derby:memory:rights;create=true"
 ONE_ROW = "(VALUES 1) AS t(a)"
-IS_SPARK = sys.argv[5] == "spark"
 
 ORDERS = ["SELECT ON sales.orders"]
 PARTS = ["SELECT ON sales.parts"]
@@ -229,62 +227,6 @@ KINDS = [
     ("ADD FILE", f"ADD FILE '{FILES}/file.txt'", ["CODE"]),
 ]
 
-
-def delete_through_view(session):
-    """Bob may read all the time."""
-    USERS["admin"][0]("GRANT SELECT ON ice.sales.orders TO bob")
-    try:
-        session.table("ice.sales.orders").createOrReplaceTempView("orders")
-        session.sql("DELETE FROM orders")
-    finally:
-        USERS["admin"][0]("REVOKE SELECT ON ice.sales.orders FROM bob")
-
-
-ICE_SETUP = [
-    "CREATE SCHEMA IF NOT EXISTS ice.sales",
-    "DROP TABLE IF EXISTS ice.sales.orders",
-    "CREATE TABLE IF NOT EXISTS ice.sales.orders (id INT, price INT) USING iceberg",
-    "CREATE TABLE IF NOT EXISTS ice.sales.parts (id INT, price INT) USING iceberg",
-    "DROP TABLE IF EXISTS ice.sales.made",
-]
-READ_ICE = ["SELECT ON ice.sales.orders"]
-CHANGE_ICE = ["MODIFY ON ice.sales.orders"]
-OWN_ICE = ["OWN ON ice.sales.orders"]
-ICE_KINDS = [
-    ("a table", "SELECT * FROM ice.sales.orders", READ_ICE),
-    ("a catalog", "SELECT * FROM ice.sales.orders", ["SELECT ON CATALOG ice"]),
-    ("the snapshots", "SELECT * FROM ice.sales.orders.snapshots", READ_ICE),
-    ("INSERT", "INSERT INTO ice.sales.orders VALUES (1, 2)", CHANGE_ICE),
-    ("INSERT OVERWRITE", "INSERT OVERWRITE ice.sales.orders VALUES (1, 2)", CHANGE_ICE),
-    ("time travel", "SELECT * FROM ice.sales.orders TIMESTAMP AS OF now()", READ_ICE),
-    ("UPDATE", "UPDATE ice.sales.orders SET price = 3 WHERE id = 1", CHANGE_ICE + READ_ICE),
-    ("DELETE", "DELETE FROM ice.sales.orders WHERE price > id", CHANGE_ICE + READ_ICE),
-    (
-        "MERGE",
-        "MERGE INTO ice.sales.orders o USING ice.sales.parts p ON o.id = p.id WHEN NOT MATCHED THEN INSERT *",
-        CHANGE_ICE + READ_ICE + ["SELECT ON ice.sales.parts"],
-    ),
-    ("CALL", "CALL ice.system.rewrite_data_files(table => 'sales.orders')", OWN_ICE),
-    ("CALL for all tables", "CALL ice.system.remove_orphan_files(table => 'sales.orders')", ["OWN ON CATALOG ice"]),
-    ("CREATE TABLE", "CREATE TABLE ice.sales.made (id INT) USING iceberg", ["CREATE ON SCHEMA ice.sales"]),
-    (
-        "CREATE TABLE AS",
-        "CREATE TABLE ice.sales.made USING iceberg AS SELECT * FROM ice.sales.orders",
-        ["CREATE ON SCHEMA ice.sales"] + READ_ICE,
-    ),
-    ("ADD COLUMN", "ALTER TABLE ice.sales.orders ADD COLUMN more INT", OWN_ICE),
-    ("a partition field", "ALTER TABLE ice.sales.orders ADD PARTITION FIELD id", OWN_ICE),
-    ("an order", "ALTER TABLE ice.sales.orders WRITE ORDERED BY id", OWN_ICE),
-    (
-        "a place for files",
-        f"ALTER TABLE ice.sales.orders SET TBLPROPERTIES ('write.data.path' = '{FILES}/ice')",
-        OWN_ICE + PATH,
-    ),
-    ("DELETE through a view", delete_through_view, CHANGE_ICE),
-    ("REPLACE TABLE", "REPLACE TABLE ice.sales.parts (id INT) USING iceberg", ["OWN ON ice.sales.parts"]),
-    ("DROP TABLE", "DROP TABLE ice.sales.orders", OWN_ICE),
-]
-
 # What everybody may do.
 FREE = [
     "SELECT 1",
@@ -311,7 +253,7 @@ def refusal(run, action):
 
 
 def set_up():
-    for statement in SETUP if IS_SPARK else ICE_SETUP:
+    for statement in SETUP:
         USERS["alice"][0](statement)
 
 
@@ -360,29 +302,6 @@ def lists(bob):
     return None
 
 
-def iceberg_schemas(bob):
-    """What is wrong with the list of a schema, and with a table that changes its schema."""
-    tables = [row.tableName for row in bob.sql("SHOW TABLES IN ice.sales").collect() if not row.isTemporary]
-    # Bob has replaced `parts`, but that does not make him its owner.
-    if tables:
-        return f"Bob sees {tables}"
-    USERS["admin"][0]("GRANT OWN ON ice.sales.orders TO bob")
-    error = refusal(bob.sql, "ALTER TABLE ice.sales.orders RENAME TO ice.other.orders")
-    return None if error and "ice.other" in error else f"Bob moves a table into another schema: {error}"
-
-
-def iceberg_owners():
-    """What is wrong with the owner of a table that an administrator replaces."""
-    admin, alice = USERS["admin"][0], USERS["alice"][0]
-    alice("CREATE TABLE ice.sales.Nightly (who STRING) USING iceberg")
-    admin("CREATE OR REPLACE TABLE ice.sales.Nightly (who STRING) USING iceberg")
-    admin("CREATE OR REPLACE TABLE ice.sales.Nightly USING iceberg AS SELECT (SELECT current_user()) AS who")
-    session("admin").sql("SELECT current_user() AS who").write.mode("overwrite").saveAsTable("ice.sales.Nightly")
-    owners = [row[0] for row in admin("SHOW GRANTS ON ice.sales.Nightly") if row[1:3] == ("OWN", "TABLE")]
-    rows = alice("SELECT * FROM ice.sales.Nightly")
-    return None if (owners, rows) == (["alice"], [("admins",)]) else f"replaced: {owners} own {rows}"
-
-
 def settings(bob):
     """What is wrong with the settings that give the names of tables their meaning."""
     key = "spark.sql.catalog.other"
@@ -394,27 +313,21 @@ def settings(bob):
 
 def main():
     admin, bob = USERS["admin"][0], session("bob")
-    # Schemas of Iceberg can have no owner.
-    admin("GRANT CREATE ON CATALOG spark_catalog TO alice" if IS_SPARK else "GRANT OWN ON CATALOG ice TO alice")
+    admin("GRANT CREATE ON CATALOG spark_catalog TO alice")
     set_up()
-    if IS_SPARK:
-        frame(session("admin")).write.parquet(f"{FILES}/rows")
-        (FILES / "file.txt").write_text("x")
-        admin(f"CREATE TABLE sales.remote USING jdbc OPTIONS (url '{DATABASE}', dbtable '{ONE_ROW}')")
-        write_database(session("admin"))
-        admin(f"CREATE TABLE sales.stored USING jdbc OPTIONS (url '{DATABASE}', dbtable 'stored')")
-        admin("CREATE TABLE sales.of_bob (id INT, price INT) USING parquet")
-        admin("GRANT OWN ON sales.of_bob TO bob")
-    kinds = KINDS if IS_SPARK else ICE_KINDS
-    wrong = [check(number, kind, bob) for number, kind in enumerate(kinds)]
-    if IS_SPARK:
-        connect = USERS["bob"][1]
-        wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
-    else:
-        wrong += [iceberg_schemas(bob), iceberg_owners()]
+    frame(session("admin")).write.parquet(f"{FILES}/rows")
+    (FILES / "file.txt").write_text("x")
+    admin(f"CREATE TABLE sales.remote USING jdbc OPTIONS (url '{DATABASE}', dbtable '{ONE_ROW}')")
+    write_database(session("admin"))
+    admin(f"CREATE TABLE sales.stored USING jdbc OPTIONS (url '{DATABASE}', dbtable 'stored')")
+    admin("CREATE TABLE sales.of_bob (id INT, price INT) USING parquet")
+    admin("GRANT OWN ON sales.of_bob TO bob")
+    wrong = [check(number, kind, bob) for number, kind in enumerate(KINDS)]
+    connect = USERS["bob"][1]
+    wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
     wrong = [error for error in wrong if error]
     print("\n".join(wrong))
-    print(f"{len(kinds)} kinds, {len(wrong)} wrong")
+    print(f"{len(KINDS)} kinds, {len(wrong)} wrong")
     return bool(wrong)
 
 

@@ -54,7 +54,7 @@ async fn admin(node: &Libra, line: &str) -> Result<String> {
 
 #[tokio::test]
 async fn real_each_kind_of_statement_needs_its_right() -> Result<()> {
-    check("real/rights/kinds.py", &["spark"]).await
+    check("real/rights/kinds.py", &[]).await
 }
 
 #[tokio::test]

@@ -1,5 +1,8 @@
 package org.libra.spark;
 
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.RecordUserInTableFormats;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
@@ -22,7 +25,7 @@ import scala.runtime.BoxedUnit;
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** The setting with the name of the batch's user. */
-  static final String USER = "spark.libra.user";
+  static final String USER = RecordUserInTableFormats.BATCH_USER;
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchExtensions.class);
 
@@ -38,7 +41,8 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
               extensions.injectHintResolutionRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(
-                  session -> new UsedTables((SparkSession) session));
+                  session -> new UsedTables((SparkSession) session, true));
+extensions.injectHintResolutionRule(session -> new UsedTables((SparkSession) session, false));
               LibraExtensions.installForBatch(extensions, context);
               return BoxedUnit.UNIT;
             });
@@ -66,8 +70,10 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
   /** Records the tables that a plan reads and writes, for Libra's query history. */
   private static final class UsedTables extends Rule<LogicalPlan> {
     private final SparkSession session;
+private final boolean isAnalyzed;
 
-    UsedTables(SparkSession session) {
+    UsedTables(SparkSession session, boolean isAnalyzed) {
+this.isAnalyzed = isAnalyzed;
       this.session = session;
     }
 
@@ -75,8 +81,9 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     public LogicalPlan apply(LogicalPlan plan) {
       try {
         RequiredRights needs = new RequiredRights(session, Grants.current());
-        needs.add(plan, Caller.current());
-        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
+if (isAnalyzed) { needs.add(plan, Caller.current()); } else { CheckProcedureRights.addCalls(plan, needs, session); }
+if (needs.hasTables() && !CallStack.isInTableFormat()) {
+        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());}
       } catch (RuntimeException | LinkageError error) {
         // Only log the error: the list of tables is for the query history, and must not fail the
         // program.

@@ -1,5 +1,8 @@
 package org.libra.spark;
 
+import org.libra.spark.tables.RefreshCachedSnapshots;
+import org.libra.spark.rights.CheckTableFormatRights;
+import org.libra.spark.rights.RecordUserInTableFormats;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
@@ -76,6 +79,7 @@ final class LibraExtensions {
             });
     extensions.injectHintResolutionRule(
         session -> new CheckProcedureRights((SparkSession) session));
+extensions.injectHintResolutionRule(session -> new CheckTableFormatRights((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
     extensions.injectHintResolutionRule(session -> new RecordSchemaOwner((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
@@ -123,6 +127,8 @@ final class LibraExtensions {
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
+RecordUserInTableFormats.configure(context.conf());
+RefreshCachedSnapshots.configure(context.conf());
   }
 
   /**
@@ -130,6 +136,7 @@ final class LibraExtensions {
    * and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
+extensions.injectPlanNormalizationRule(session -> new RecordUserInTableFormats((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new KeepOwnerOnReplace((SparkSession) session));
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
@@ -148,6 +155,8 @@ final class LibraExtensions {
         session -> RefreshFileLists.beforeExecution((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new InlineCurrentUser((SparkSession) session));
+extensions.injectHintResolutionRule(session -> new RefreshCachedSnapshots((SparkSession) session, false));
+extensions.injectPlanNormalizationRule(session -> new RefreshCachedSnapshots((SparkSession) session, true));
     // This rule comes last, because it must see the same final plan that Spark looks up in its
     // cache.
     extensions.injectPlanNormalizationRule(

@@ -3,6 +3,7 @@ package org.libra.spark.compat;
 import java.util.Locale;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
@@ -24,6 +25,9 @@ public final class CallStack {
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
   static final String VIEW_RESOLUTION = "ViewResolution";
   private static final String SPARK_SQL = "org.apache.spark.sql.";
+
+/** The classes with which Delta analyzes the user's own statement. */
+private static final Pattern DELTA_ANALYSIS = Pattern.compile(Pattern.quote(TableFormats.DELTA) + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
 
   private CallStack() {}
 
@@ -74,6 +78,12 @@ public final class CallStack {
               default -> false;
             });
   }
+
+/** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
+public static boolean isInTableFormat() {
+return has(type -> type.startsWith(TableFormats.ICEBERG) || type.equals("io.delta.tables.execution.VacuumTableCommand")
+ || (type.startsWith(TableFormats.DELTA) && !DELTA_ANALYSIS.matcher(type).matches()), (type, method) -> true);
+}
 
   /**
    * Returns whether the current call stack contains a matching method.

@@ -76,12 +76,12 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
    */
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
-    if (catalog.name().equals(SPARK_CATALOG) && table.namespace().length == 1) {
+if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
       return ownerOfTable(
           new TableIdentifier(table.name(), Option.apply(table.namespace()[0])), session);
     }
     if (catalog instanceof ViewCatalog views && views.viewExists(table)) {
-      return null;
+      return TableObjects.ownerOfView(views, table);
     }
     return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
   }
@@ -89,7 +89,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   /** Returns the user who has created a table or view in Spark's own catalog. */
   static String ownerOfTable(TableIdentifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
-    return session.sessionState().catalog().getTableMetadata(table).owner();
+    return TableObjects.owner(session.sessionState().catalog().getTableMetadata(table));
   }
 
   /**

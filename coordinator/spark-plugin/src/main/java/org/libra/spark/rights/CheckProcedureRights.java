@@ -3,6 +3,9 @@ package org.libra.spark.rights;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
+import java.util.Locale;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.grants.Right;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedProcedure;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.Literal;
@@ -28,16 +31,26 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
    */
   private static final Set<String> OF_TABLES =
       Set.of(
-          "ancestors_of",
+          
           "cherrypick_snapshot",
-          "compute_table_stats",
+          "compute_partition_stats",
+"compute_table_stats",
           "expire_snapshots",
-          "rewrite_data_files",
+          "fast_forward",
+"publish_changes",
+"remove_orphan_files",
+"rewrite_data_files",
           "rewrite_manifests",
           "rewrite_position_delete_files",
           "rollback_to_snapshot",
           "rollback_to_timestamp",
           "set_current_snapshot");
+
+/** Those that only read this table. */
+private static final Set<String> OF_READERS = Set.of("ancestors_of", "create_changelog_view");
+
+/** Those whose arguments can name any file that Spark can reach. So they need CODE too. */
+private static final Set<String> OF_ALL_FILES = Set.of("add_files", "migrate", "register_table", "rewrite_table_path", "snapshot");
 
   private final SparkSession session;
 
@@ -47,25 +60,43 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!(plan instanceof Call call && call.procedure() instanceof UnresolvedProcedure procedure)) {
-      return plan;
-    }
-    Grants grants = Grants.current();
-    Caller caller = Caller.current();
-    if (grants.requiresRightsCheck(caller)) {
-      List<String> name = new ArrayList<>(CollectionConverters.asJava(procedure.nameParts()));
-      String table = OF_TABLES.contains(name.get(name.size() - 1)) ? table(call) : null;
-      ObjectNames names = new ObjectNames(session);
-      Securable catalog = names.catalog(name);
-      RequiredRights needs = new RequiredRights(session, grants);
-      needs.addOwnership(table == null ? catalog : names.tableIn(catalog, table), caller);
-      List<RequiredRight> missing = needs.missing();
-      if (!missing.isEmpty()) {
-        RightsCheck.refuse(missing, grants, caller);
-      }
-    }
-    return plan;
-  }
+Grants grants = Grants.current();
+RequiredRights needs = new RequiredRights(session, grants);
+addCalls(plan, needs, session);
+RightsCheck.recordAndCheck(needs, grants);
+return plan;
+}
+
+/** Adds the rights for the calls in a plan that is not analyzed yet. */
+public static void addCalls(LogicalPlan plan, RequiredRights needs, SparkSession session) {
+plan.foreach(node -> {
+if (node instanceof Call call && !call.procedure().resolved()) { add(call, needs, new ObjectNames(session)); }
+return null; });
+}
+
+private static void add(Call call, RequiredRights needs, ObjectNames names) {
+Caller caller = Caller.current();
+if (!(call.procedure() instanceof UnresolvedProcedure procedure)) {
+needs.addOwnership(Securable.adminCommand("a procedure whose name is computed"), caller);
+return;
+}
+String name = procedure.nameParts().last().toLowerCase(Locale.ROOT);
+Securable catalog = names.catalog(CollectionConverters.asJava(procedure.nameParts()));
+String argument = OF_TABLES.contains(name) || OF_READERS.contains(name) ? table(call) : null;
+List<String> table = argument == null ? null : names.tableIn(catalog, argument);
+if (table == null) { needs.addOwnership(catalog, caller); } else {
+needs.addTable(table, OF_READERS.contains(name) ? Right.SELECT : Right.OWN, caller);
+}
+if (OF_ALL_FILES.contains(name) || (name.equals("remove_orphan_files") && namesFiles(call))) {
+needs.need(Right.CODE, Securable.ALL_CODE, caller);
+}
+}
+
+/** Returns whether {@code remove_orphan_files} is told where to look. Its third argument is a folder. */
+private static boolean namesFiles(Call call) {
+return call.args().count(it -> !(it instanceof NamedArgumentExpression)) > 2
+|| call.args().exists(it -> it instanceof NamedArgumentExpression named && named.key().toLowerCase(Locale.ROOT).matches("location|file_list_view"));
+}
 
   /** Returns the value of the argument {@code table}; null if it is missing or is not a literal. */
   private static String table(Call call) {

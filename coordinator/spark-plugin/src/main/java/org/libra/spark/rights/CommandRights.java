@@ -2,11 +2,12 @@ package org.libra.spark.rights;
 
 import java.util.Map;
 import java.util.Set;
+import java.util.List;
 import org.libra.spark.grants.Right;
 
 /**
- * The right that each of Spark's commands needs on its target. Only administrators may run a
- * command that is not listed here. A test compares the lists with Spark's jars.
+ * The right that each command of Spark, Delta and Iceberg needs on its target. Only administrators may run a
+ * command that is not listed here. A test compares the lists with their jars.
  */
 final class CommandRights {
   /**
@@ -52,7 +53,8 @@ final class CommandRights {
           "ShowCurrentNamespaceCommand",
           "ShowFunctions",
           "ShowFunctionsCommand",
-          "ShowNamespacesCommand",
+          "ShowIcebergViews",
+"ShowNamespacesCommand",
           "ShowProceduresCommand",
           "ShowTables",
           "ShowTablesCommand",
@@ -203,19 +205,39 @@ final class CommandRights {
           "UnsetTableProperties",
           "UnsetViewProperties");
 
-  /** The commands that Apache Iceberg adds to ALTER TABLE. */
-  private static final Set<String> OWN_OF_ICEBERG =
-      Set.of(
-          "AddPartitionField",
-          "CreateOrReplaceBranch",
-          "CreateOrReplaceTag",
-          "DropBranch",
-          "DropIdentifierFields",
-          "DropPartitionField",
-          "DropTag",
-          "ReplacePartitionField",
-          "SetIdentifierFields",
-          "SetWriteDistributionAndOrdering");
+private static final Map<Right, Set<String>> OF_ICEBERG = Map.of(Right.CREATE, Set.of("CreateIcebergView"), Right.OWN, Set.of("AddPartitionField",
+"CreateOrReplaceBranch",
+"CreateOrReplaceTag",
+"DropBranch",
+"DropIcebergView",
+"DropIdentifierFields",
+"DropPartitionField",
+"DropTag",
+"ReplacePartitionField",
+"SetIdentifierFields",
+"SetWriteDistributionAndOrdering"));
+
+private static final Map<Right, Set<String>> OF_DELTA = Map.of(Right.SELECT, Set.of("CloneTableCommand",
+"DescribeDeltaDetailCommand",
+"DescribeDeltaHistoryCommand",
+"ShowDeltaPartitionsCommand",
+"ShowDeltaTableColumnsCommand"), Right.MODIFY, Set.of("DeleteCommand",
+"DeltaDynamicPartitionOverwriteCommand",
+"DeltaInsertReplaceOnOrUsingCommand",
+"DeltaMergeInto",
+"MergeIntoCommand",
+"TruncateDeltaTableCommand",
+"UpdateCommand"), Right.CREATE, Set.of("CreateDeltaTableCommand"), Right.OWN, Set.of("AlterColumnSyncIdentity",
+"AlterTableAddConstraint",
+"AlterTableDropConstraint",
+"AlterTableDropFeature",
+"ConvertToDeltaCommand",
+"DeltaGenerateCommand",
+"DeltaReorgTable",
+"DeltaReorgTableCommand",
+"OptimizeTableCommand",
+"RestoreTableCommand",
+"VacuumTableCommand"));
 
   /** Commands that write to a path. */
   private static final Set<String> PATH =
@@ -250,11 +272,13 @@ final class CommandRights {
 
   /** Returns the right that the command needs; null if it needs none, or is not known. */
   static Right of(String command) {
-    for (Map.Entry<Right, Set<String>> entry : BY_RIGHT.entrySet()) {
+for (Map<Right, Set<String>> commands : List.of(BY_RIGHT, OF_DELTA, OF_ICEBERG)) {
+for (Map.Entry<Right, Set<String>> entry : commands.entrySet()) {
       if (entry.getValue().contains(command)) {
         return entry.getKey();
       }
     }
-    return OWN_OF_ICEBERG.contains(command) ? Right.OWN : null;
+    }
+return null;
   }
 }

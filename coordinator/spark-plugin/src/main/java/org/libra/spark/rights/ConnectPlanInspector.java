@@ -8,6 +8,7 @@ import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import org.sparkproject.connect.protobuf.Any;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
 import org.libra.spark.compat.ConnectMessages;
@@ -75,6 +76,9 @@ public final class ConnectPlanInspector {
       String type = message.getDescriptorForType().getFullName();
       if (ConnectMessages.USER_CODE_MESSAGES.contains(type)) {
         needs.add(code);
+} else if (message instanceof Any it && it.getTypeUrl().contains("delta.connect.")) {
+// Delta's extension of Spark Connect calls Delta directly, and not always through a plan.
+needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
         needs.add(
             new RequiredRight(

@@ -3,6 +3,8 @@ package org.libra.spark.rights;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.TableFormats;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
@@ -52,6 +54,9 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
       return views.copy(filtered(schema), views.pattern(), views.output());
     }
+if (plan.nodeName().equals("ShowIcebergViews") && TableFormats.get(plan, "namespace") instanceof ResolvedNamespace schema) {
+return CaseClass.copy(plan, "namespace", filtered(schema));
+}
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);
     }

@@ -76,7 +76,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
   }
 
-  private static boolean wouldGainRights() {
+  static boolean wouldGainRights() {
     return Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
   }
 

@@ -75,17 +75,22 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
-    if (needs.hasTables()) {
-      OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
-    }
-    refuse(needs, grants);
+recordAndCheck(needs, grants);
     if (Caller.current().retriedAfterServerLoss()
-        && needs.runsCode()
+        && needs.runsCode() && !CallStack.isInTableFormat()
         && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
       throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
     }
     return plan;
   }
+
+/** Records the tables for the history, and refuses the user's own plan if rights are missing. */
+static void recordAndCheck(RequiredRights needs, Grants grants) {
+if (needs.hasTables() && !CallStack.isInTableFormat()) {
+OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+}
+refuse(needs, grants);
+}
 
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
@@ -109,11 +114,12 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   /**
    * Refuses the user's own plan if rights are missing. It does nothing for the internal plans that
-   * Spark builds for views, commands and cache refreshes, because the user's statement is checked
+   * Spark builds for views, commands, table formats and cache refreshes, because the user's statement is checked
    * as a whole.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
+&& !CallStack.isInTableFormat()
         && !isInsideView()
         && !isPartOfCommand()
         && !RefreshStaleCacheEntries.isRebuilding()) {

@@ -6,6 +6,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import org.libra.spark.compat.TableFormats;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
@@ -77,11 +78,12 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     return new RefreshFileLists(session, false);
   }
 
-  /** Returns the FileIndex that a plan node reads; null if the node reads no files. */
+  /** Returns the FileIndex that a plan node reads; null if the node lists no files. */
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
-      return files.location();
+// Delta finds its files in its log, for each statement.
+return TableFormats.isOfDelta(files.location()) ? null : files.location();
     }
     // A file source appears as a DataSourceV2Relation if its format is not listed in
     // spark.sql.sources.useV1SourceList.

@@ -10,6 +10,9 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.IntStream;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.libra.spark.compat.TableFormats;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
@@ -64,7 +67,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = BoundedMaps.withMaxSize(100);
 
   /** The lock that a thread holds while it replaces cache entries. */
-  private static final Object REBUILD = new Object();
+  static final Object REBUILD = new Object();
 
   /** The fingerprint of a source whose folder or table no longer exists. */
   private static final String GONE = "gone";
@@ -175,6 +178,8 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
           boolean exists = RefreshFileLists.refresh(node, session);
           fingerprints.add(exists ? String.valueOf(hash(list)) : GONE);
         }
+} else if (node instanceof LogicalRelation table && table.relation() instanceof HadoopFsRelation files) {
+fingerprints.add(TableFormats.deltaVersion(files.location()));
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
       }

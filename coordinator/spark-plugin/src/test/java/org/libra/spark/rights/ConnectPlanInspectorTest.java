@@ -53,6 +53,7 @@ class ConnectPlanInspectorTest {
           command { streaming_query_manager_command { add_listener {} } }      | CODE
           command { ml_command { read { path: '/models/a' } } }                | PATH file:/models/a
           command { ml_command { write { path: '/models/a' } } }               | PATH file:/models/a
+          command { extension { type_url: 'types/delta.connect.DeltaCommand' } } | CODE
           command { pipeline_command {} }                                      | OWN pipelines
           """)
   void aPlanNeedsTheseRightsAlsoIfItIsCompressed(String text, String expected) throws Exception {

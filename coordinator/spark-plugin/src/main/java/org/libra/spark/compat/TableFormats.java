@@ -1,0 +1,169 @@
+package org.libra.spark.compat;
+
+import java.lang.reflect.Field;
+import java.lang.reflect.InvocationTargetException;
+import java.util.HashMap;
+import java.util.Map;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.util.Utils;
+import scala.Option;
+
+/**
+ * Looks into the objects of Delta Lake and Apache Iceberg. The plug-in is built without their jars,
+ * so it needs reflection. If a release lacks a method, the statement fails.
+ */
+public final class TableFormats {
+  static final String DELTA = "org.apache.spark.sql.delta.";
+  static final String ICEBERG = "org.apache.iceberg.";
+
+  private TableFormats() {}
+
+  public static boolean isOfDelta(Object object) {
+    return object.getClass().getName().startsWith(DELTA);
+  }
+
+  public static boolean isOfIceberg(Object object) {
+    return object.getClass().getName().startsWith(ICEBERG);
+  }
+
+  /**
+   * A table as Delta's commands hold it.
+   *
+   * @param entry empty if the statement names the table by its path
+   */
+  public record DeltaTable(Option<CatalogTable> entry, String folder) {}
+
+  /** Returns the table behind an object of Delta; null for all other objects. */
+  public static DeltaTable deltaTable(Object object) {
+    if (object == null || !isOfDelta(object)) {
+      return null;
+    }
+    String type = object.getClass().getSimpleName();
+    if (type.startsWith("Clone") && type.endsWith("Source")) {
+      return deltaTable(get(object, "catalogTable"), object);
+    }
+    return switch (type) {
+      case "DeltaSink" -> new DeltaTable(get(object, "catalogTable"), get(object, "path").toString());
+case "DeltaTableV2" ->
+          deltaTable(get(object, "catalogTable"), get(object, "deltaLog"));
+      case "DeltaCDFRelation" ->
+          deltaTable(
+              get(object, "catalogTableOpt"),
+              get(object, "snapshotWithSchemaMode", "snapshot", "deltaLog"));
+      default -> null;
+    };
+  }
+
+  private static DeltaTable deltaTable(Option<CatalogTable> entry, Object log) {
+    return new DeltaTable(entry, get(log, "dataPath").toString());
+  }
+
+  /** Returns the version that a scan would read now; empty if it does not follow a Delta log. */
+  public static String deltaVersion(FileIndex files) {
+    if (!files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")) {
+      return "";
+    }
+    Object snapshot = get(files, "getSnapshot");
+    return get(snapshot, "metadata", "id") + " " + get(snapshot, "version");
+  }
+
+  /**
+   * A table of Iceberg.
+   *
+   * @param name the full name, with dots and without quotes
+   */
+  public record IcebergTable(String name, Map<String, String> properties) {}
+
+  /**
+   * Returns the Iceberg table that has the data of this table, which may be one of its branches or
+   * metadata tables. Null for other formats.
+   */
+  public static IcebergTable icebergTable(Table table) {
+    if (table == null || !table.getClass().getName().startsWith(ICEBERG + "spark.source.")) {
+      return null;
+    }
+    Object base = table.getClass().getSimpleName().equals("SparkChangelogTable") ? privateField(table, "table") : get(table, "table");
+    for (Class<?> type = base.getClass(); type != null; type = type.getSuperclass()) {
+      if (type.getName().equals(ICEBERG + "BaseMetadataTable")) {
+        base = get(base, "table");
+      }
+    }
+    return new IcebergTable(get(base, "name"), get(base, "properties"));
+  }
+
+  /** Returns the folder that an identifier of Iceberg names; null if it is a name in a catalog. */
+  public static String icebergFolder(Identifier identifier) {
+    boolean isPath = identifier.getClass().getName().equals(ICEBERG + "spark.PathIdentifier");
+    // A branch or a metadata table can follow the folder.
+    return isPath ? get(identifier, "location").toString().replaceFirst("#[^#]+\\z", "") : null;
+  }
+
+  /** Returns the properties of a view. Its class differs between versions of Spark. */
+  public static Map<String, String> viewProperties(CatalogPlugin catalog, Identifier view) {
+    try {
+      Object found = catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
+      return get(found, "properties");
+    } catch (ReflectiveOperationException dropped) {
+      return Map.of();
+    }
+  }
+
+  /** Returns whether this is Spark's wrapper around a Java function of Iceberg. */
+  public static boolean wrapsFunctionOfIceberg(Object function) {
+    Field[] captured = function.getClass().getDeclaredFields();
+if (!function.getClass().getName().startsWith("org.apache.spark.sql.") || captured.length != 1) { return false; }
+Object wrapped = privateField(function, captured[0].getName());
+return wrapped != null && isOfIceberg(wrapped);
+}
+
+  /** Adds an entry to the summary of each Iceberg snapshot that this thread will write. */
+  @SuppressWarnings("unchecked")
+  public static void addToIcebergCommits(String key, String value) {
+    try {
+      ClassLoader loader = Utils.getContextOrSparkClassLoader();
+      // Iceberg's public method takes the commit as a function, but a rule returns before it.
+      Field field =
+          Class.forName(ICEBERG + "spark.CommitMetadata", true, loader)
+              .getDeclaredField("COMMIT_PROPERTIES");
+      field.setAccessible(true);
+      ThreadLocal<Map<String, String>> summary = (ThreadLocal<Map<String, String>>) field.get(null);
+      Map<String, String> entries = new HashMap<>(summary.get());
+      entries.put(key, value);
+      summary.set(entries);
+    } catch (ClassNotFoundException noIceberg) {
+      // Then there are no such commits.
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Iceberg has another CommitMetadata", error);
+    }
+  }
+
+  /** Calls methods without parameters, each on the result of the one before. */
+  @SuppressWarnings("unchecked")
+  public static <T> T get(Object object, String... methods) {
+    Object value = object;
+    try {
+      for (String method : methods) {
+        value = value.getClass().getMethod(method).invoke(value);
+      }
+      return (T) value;
+    } catch (InvocationTargetException failed) {
+      throw TableFormats.<RuntimeException>rethrow(failed.getCause());
+    } catch (ReflectiveOperationException error) {
+throw unknownVersion(value, error); } }
+
+private static Object privateField(Object object, String name) {
+try { Field field = object.getClass().getDeclaredField(name); field.setAccessible(true); return field.get(object);
+} catch (ReflectiveOperationException error) { throw unknownVersion(object, error); } }
+
+private static IllegalStateException unknownVersion(Object object, Exception cause) {
+return new IllegalStateException("Libra's plug-in does not know this version of " + object.getClass().getName(), cause); }
+
+  @SuppressWarnings("unchecked")
+  private static <E extends Throwable> E rethrow(Throwable error) throws E {
+    throw (E) error;
+  }
+}

@@ -1,0 +1,81 @@
+package org.libra.spark.rights;
+
+import java.util.List;
+import org.apache.spark.SparkConf;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
+import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Caller;
+import scala.Option;
+import scala.collection.immutable.Map;
+
+/** Names the user in the commits of Delta and Iceberg, and as the owner of Iceberg's views. */
+public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
+  /** The setting with the name of a batch's user. */
+  public static final String BATCH_USER = "spark.libra.user";
+
+  /** Iceberg gives this property to a Hive metastore as the owner. */
+  private static final String METASTORE_OWNER = "hive.metastore.table.owner";
+
+  private final SparkSession session;
+
+  public RecordUserInTableFormats(SparkSession session) {
+    this.session = session;
+  }
+
+  /**
+   * Delta has no way to fill the column {@code userName}, so the name goes into {@code
+   * userMetadata}. The setting is a variable, because several users can write in one session at the
+   * same time.
+   */
+  public static void configure(SparkConf conf) {
+    if (conf.get("spark.sql.extensions", "").contains("io.delta.")) {
+      conf.setIfMissing("spark.databricks.delta.commitInfo.userMetadata", "${libra:user}");
+    }
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    // The constructor cannot do this: it runs while Spark builds the session's state.
+    session.sessionState().conf().reader().bind("libra", key -> Option.apply(user()));
+    if (plan.exists(RecordUserInTableFormats::mayCommit)) {
+      TableFormats.addToIcebergCommits("libra.user", user());
+    }
+    return plan.nodeName().equals("CreateIcebergView") ? withOwner(plan) : plan;
+  }
+
+  private static boolean mayCommit(LogicalPlan node) {
+    return node instanceof V2WriteCommand
+        || node instanceof DeleteFromTable
+        || node instanceof TruncateTable
+        || SparkClasses.STREAM_WRITE_NODES.contains(node.getClass().getSimpleName());
+  }
+
+  /** Spark's current user will not do: {@link KeepOwnerOnReplace} sets it to a table's owner. */
+  private String user() {
+    String caller = Caller.current().name();
+    return caller.isEmpty() ? session.sparkContext().conf().get(BATCH_USER, "") : caller;
+  }
+
+@SuppressWarnings("unchecked")
+  private LogicalPlan withOwner(LogicalPlan create) {
+    ResolvedIdentifier view = TableFormats.get(create, "child");
+    String kept =
+        KeepOwnerOnReplace.wouldGainRights()
+            ? null
+            : TableObjects.ownerOfView((ViewCatalog) view.catalog(), view.identifier());
+    String owner = kept == null ? user() : kept;
+    Map<String, String> properties = TableFormats.get(create, "properties");
+for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) { properties = properties.updated(key, owner); }
+return CaseClass.copy(create, "properties", properties);
+  }
+}

@@ -1,0 +1,116 @@
+package org.libra.spark.rights;
+
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.TableIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.apache.spark.sql.connector.write.RowLevelOperationTable;
+import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Securable;
+import scala.Option;
+
+/**
+ * Finds the object whose rights count for a table, and its owner. With Delta and Iceberg, a name
+ * can also stand for a folder, or for a part of another table.
+ */
+final class TableObjects {
+  /** The formats that Delta accepts before a path, as in {@code delta.`/folder`}. */
+  private static final Set<String> FORMATS = Set.of("delta", "iceberg", "parquet");
+
+  private TableObjects() {}
+
+  /** Returns a table or a path. {@code loaded} is null if the table is not known. */
+  static Securable of(CatalogPlugin catalog, Identifier name, Table loaded) {
+    Table table = loaded instanceof RowLevelOperationTable changed ? changed.table() : loaded;
+    TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
+    if (delta != null) {
+      return delta.entry().isEmpty()
+          ? Securable.path(delta.folder())
+          : Securable.table(catalog, name, delta.entry().get().owner());
+    }
+    String folder = folder(catalog, name);
+    if (folder != null) {
+      return Securable.path(folder);
+    }
+    TableFormats.IcebergTable iceberg = TableFormats.icebergTable(table);
+    if (iceberg == null) {
+      String owner = table == null ? null : table.properties().get(TableCatalog.PROP_OWNER);
+      return Securable.table(catalog, name, owner);
+    }
+    Securable object =
+        Securable.table(catalog, name, iceberg.properties().get(TableCatalog.PROP_OWNER));
+    List<String> parent = object.parent().name();
+    // Such as orders.snapshots or orders.branch_test.
+    boolean isPart = String.join(".", parent).equalsIgnoreCase(iceberg.name());
+    return isPart ? new Securable(Securable.Kind.TABLE, parent, object.owner()) : object;
+  }
+
+  /** Returns the folder that a name stands for; null if it is an ordinary name. */
+  static String folder(CatalogPlugin catalog, Identifier name) {
+    if (TableFormats.isOfIceberg(catalog)) {
+      return TableFormats.icebergFolder(name);
+    }
+    boolean isPath =
+        name.name().contains("/")
+            && FORMATS.contains(String.join(".", name.namespace()).toLowerCase(Locale.ROOT));
+    return isPath ? name.name() : null;
+  }
+
+/** Returns whether Spark's own catalog decides about a name. In its place, Iceberg's catalog can have tables that the metastore does not know. */
+static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
+return catalog.name().equals("spark_catalog") && name.namespace().length == 1
+ && (!TableFormats.isOfIceberg(catalog) || metastore.tableExists(new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
+}
+
+  /** Iceberg keeps the owner in a property. The metastore only knows the user that runs Spark. */
+  static String owner(CatalogTable table) {
+    return isOfIceberg(table)
+        ? table.properties().getOrElse(TableCatalog.PROP_OWNER, table::owner)
+        : table.owner();
+  }
+
+  /** Returns the user with whose rights a view reads; null or empty for those of its reader. */
+  static String userOfView(CatalogTable view) {
+    // Users can write the property, and Iceberg keeps the metastore's owner when another user
+    // replaces the view. So neither counts alone.
+    boolean isCertain =
+        !isOfIceberg(view) || view.properties().get(TableCatalog.PROP_OWNER).contains(view.owner());
+    return isCertain ? view.owner() : null;
+  }
+
+  private static boolean isOfIceberg(CatalogTable table) {
+    return table
+        .properties()
+        .get("table_type")
+        .exists(type -> type.toLowerCase(Locale.ROOT).startsWith("iceberg"));
+  }
+
+  static String ownerOfView(ViewCatalog catalog, Identifier view) {
+    return TableFormats.viewProperties(catalog, view).get(TableCatalog.PROP_OWNER);
+  }
+
+  /**
+   * Returns the table that has this folder; null if none is found. A metastore cannot search by
+   * folder, so this finds only tables at their default place.
+   */
+  static CatalogTable inFolder(String folder, SessionCatalog catalog) {
+    try {
+      Path path = new Path(folder);
+      String above = path.getParent().getName();
+      String schema = above.endsWith(".db") ? above.substring(0, above.length() - 3) : "default";
+      CatalogTable table =
+          catalog.getTableMetadata(new TableIdentifier(path.getName(), Option.apply(schema)));
+      return new Path(table.location()).equals(path) ? table : null;
+    } catch (Exception notThere) {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,107 @@
+package org.libra.spark.tables;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.apache.spark.SparkConf;
+import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.CachedData;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.PrivateMembers;
+import scala.Tuple2;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Keeps statements from reading an old snapshot of an Iceberg table.
+ *
+ * <p>While such a table is cached, Spark gives all sessions the cached snapshot, and does not ask
+ * the catalog. This rule asks it. It runs before analysis, for new columns, and before execution,
+ * for DataFrames that were analyzed earlier.
+ */
+public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
+  private final SparkSession session;
+ private final boolean isAnalyzed;
+
+  public RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) {
+this.isAnalyzed = isAnalyzed;
+    this.session = session;
+  }
+
+  /** Turns off the cache in which Iceberg's catalogs keep the tables of each session. */
+  public static void configure(SparkConf conf) {
+    String catalogs = "spark.sql.catalog.";
+    for (Tuple2<String, String> it : conf.getAllWithPrefix(catalogs)) {
+      if (!it._1().contains(".") && it._2().startsWith("org.apache.iceberg.")) {
+        conf.setIfMissing(catalogs + it._1() + ".cache-enabled", "false");
+      }
+    }
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    CacheManager cache = session.sharedState().cacheManager();
+    if (cache.isEmpty() || RefreshStaleCacheEntries.isRebuilding()) {
+      return plan;
+    }
+    Set<String> names = new TreeSet<>(String.CASE_INSENSITIVE_ORDER);
+    for (LogicalPlan node : PlanRewrite.allNodes(plan)) {
+      if (node instanceof UnresolvedRelation table) {
+        names.add(table.multipartIdentifier().last());
+      } else if (node instanceof DataSourceV2Relation table && followsCatalog(table)) {
+        names.add(table.identifier().get().name());
+      }
+    }
+    boolean isCached = false;
+    for (CachedData cached : PrivateMembers.cachedData(cache)) {
+      for (LogicalPlan node : PlanRewrite.allNodes(cached.plan())) {
+        if (node instanceof DataSourceV2Relation table
+            && followsCatalog(table)
+            && names.contains(table.identifier().get().name())) {
+          isCached = true;
+          if (hasChanged(table)) {
+            cacheAgain(table, cache);
+          }
+        }
+      }
+    }
+    // The plan may have its snapshot from an entry that has been replaced since.
+    return isCached && isAnalyzed ? V2TableRefreshUtil.refresh(session, plan, true) : plan;
+  }
+
+  private static boolean followsCatalog(DataSourceV2Relation table) {
+    return table.isVersioned()
+        && table.timeTravelSpec().isEmpty()
+        && table.catalog().isDefined()
+        && table.identifier().isDefined();
+  }
+
+  private static boolean hasChanged(DataSourceV2Relation cached) {
+    try {
+      Table now = ((TableCatalog) cached.catalog().get()).loadTable(cached.identifier().get());
+      return !cached.table().version().equals(now.version())
+          || !Arrays.equals(cached.table().columns(), now.columns());
+    } catch (NoSuchTableException dropped) {
+      return true;
+    }
+  }
+
+  private void cacheAgain(DataSourceV2Relation table, CacheManager cache) {
+    List<String> name = new ArrayList<>(List.of(table.catalog().get().name()));
+    name.addAll(List.of(table.identifier().get().namespace()));
+    name.add(table.identifier().get().name());
+    synchronized (RefreshStaleCacheEntries.REBUILD) {
+      cache.recacheTableOrView(session, CollectionConverters.asScala(name).toList(), false);
+    }
+  }
+}

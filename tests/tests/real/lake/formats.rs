@@ -1,0 +1,74 @@
+//! Users of Delta Lake and Iceberg, with rights on. The cases are in the Python scripts of this folder.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use libra_tests::harness::{Lake, Libra, LibraBuilder, run_users, tokens_of_users};
+
+const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+
+/// Returns the node, and the tokens of the scripts' users.
+async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
+    let node = node
+        .set("libra.security.authentication", "token")
+        .set("libra.rights", "on")
+        .set("libra.security.roles.admin.users", "admins")
+        .set("libra.bootstrap-token", ADMIN_TOKEN)
+        .start()
+        .await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    Ok((node, tokens))
+}
+
+#[tokio::test]
+async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> {
+    let lake = Lake::start().await?;
+    // VACUUM would list the files with 10000 tasks.
+    let tasks = "spark.sql.sources.parallelPartitionDiscovery.parallelism";
+    let spark = lake.spark().conf(tasks, "2").start().await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    let arguments = [tokens.as_str(), "iceberg", "parquet", "delta"];
+    run_users("real/lake/rights.py", &node, &arguments).await
+}
+
+#[tokio::test]
+async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
+    let lake = Lake::start().await?;
+    let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
+    let catalog = "org.apache.iceberg.spark.SparkSessionCatalog";
+    let spark = lake
+        .spark()
+        .conf("spark.sql.extensions", extensions)
+        .conf("spark.sql.catalog.spark_catalog", catalog)
+        .conf("spark.sql.catalog.spark_catalog.type", "hive")
+        // The metastore of the tests has no tables for locks.
+        .conf("spark.hadoop.iceberg.engine.hive.lock-enabled", "false");
+    let spark = spark.start().await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    let arguments = [tokens.as_str(), "iceberg_in_metastore", "parquet"];
+    run_users("real/lake/rights.py", &node, &arguments).await
+}
+
+#[tokio::test]
+async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
+    let lake = Lake::start().await?;
+    let (one, other) = tokio::try_join!(lake.spark().start(), lake.spark().start())?;
+    let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
+    for (key, value) in [
+        ("spark.driver.extraClassPath", lake.jars.as_str()),
+        ("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1"),
+    ] {
+        of_batches.insert(key.to_owned(), value.to_owned());
+    }
+    let node = Libra::on(&format!("{},{}", one.endpoint(), other.endpoint()))
+        .set("spark.catalog.metastore", lake.metastore.uri())
+        .set("spark.catalog.warehouse", "s3a://lake/warehouse")
+        .set("spark.launch.master", "local[2]")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.standby", 0)
+        .set("spark.launch.config", serde_json::to_string(&of_batches)?)
+        .env("SPARK_LOCAL_IP", "127.0.0.1");
+    let (node, tokens) = start_with_rights(node).await?;
+    run_users("real/lake/two_users.py", &node, &[&tokens]).await?;
+    run_users("real/lake/with_dbt.py", &node, &[&tokens]).await
+}

@@ -1,0 +1,5 @@
+{{ config(materialized='table', grants={'select': ['bob']}) }}
+SELECT name, int(sum(price)) AS paid
+FROM {{ ref('raw_customers') }} c JOIN {{ ref('orders') }} o ON c.id = o.customer
+WHERE state = 'paid'
+GROUP BY name
