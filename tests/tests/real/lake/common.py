@@ -51,7 +51,7 @@ def run_cases(cases):
     failed = 0
     try:
         for function, *arguments in cases:
-            name, began = " ".join([function.__name__, *map(str, arguments[:2])]), time.monotonic()
+            name, began = " ".join([function.__name__, *(it for it in arguments[:2] if isinstance(it, str))]), time.monotonic()
             if re.search(os.environ.get("LIBRA_TEST_CASES", ""), name):
                 try:
                     function(*arguments)

@@ -70,9 +70,9 @@ def needs(group, what, action, grants, users):
 
 
 def kind(action, *grants, what=None, by=None):
-    """Unless `by` names the users, the owner runs what needs her rights, and both run the rest."""
+    """`by` names the users who run it. Reads also run with Bob's token for reading."""
     rights = {grant.split()[0] for grant in grants}
-    users = ["bob"] if rights & {"PATH", "CODE"} else ["alice"] if rights & {"OWN", "CREATE"} else ["alice", "bob"]
+    users = ["bob"] if rights & {"PATH", "CODE"} else ["alice", "bob"] if "MODIFY" in rights else ["alice"]
     return what or action, action, grants, users if by is None else by
 
 
@@ -113,6 +113,7 @@ def of_both_formats(t):
     select, modify, _, _ = rights_on(t)
     secret = f"SELECT ON {SECRET}"
     merge = f"MERGE INTO {t} t USING {{}} s ON t.id = s.id WHEN MATCHED THEN UPDATE SET id = {{}} WHEN NOT MATCHED THEN INSERT *"
+    runs_code = f"MERGE INTO {t} USING ({ROWS} WHERE {RUNS_CODE}) ON false WHEN NOT MATCHED THEN INSERT *"
 
     def merge_frame(spark):
         spark.table(SECRET).toDF("a", "b").mergeInto(t, expr("a = id")).whenMatched(expr("a = 3")).delete().merge()
@@ -126,7 +127,8 @@ def of_both_formats(t):
         kind(f"DELETE FROM {t} WHERE id > day", modify, select),
         kind(merge.format(SECRET, "s.id"), modify, select, secret),
         kind(merge.format(f"({ROWS})", f"(SELECT max(id) FROM {SECRET})"), modify, select, secret, by=["bob"]),
-        kind(merge.format(f"({ROWS} WHERE {RUNS_CODE})", 1), modify, select, "CODE", by=[]),
+        kind(runs_code, modify, select, "CODE", by=[]),
+        kind(f"SELECT * FROM {t} TIMESTAMP AS OF (SELECT '2999-01-01' WHERE {RUNS_CODE})", "CODE", by=[]),
         kind(merge_frame, modify, select, secret, what="mergeInto", by=["bob"]),
         kind(delete_through_view, modify, select, what="DELETE through a view", by=["bob"]),
         kind(lambda it: it.sql(ROWS).writeTo(t).overwritePartitions(), modify, what="overwritePartitions", by=["bob"]),
@@ -237,7 +239,7 @@ def of_iceberg(t):
         kind(f"SELECT * FROM {t} VERSION AS OF {first}", select),
         kind(lambda it: it.read.format("iceberg").load(t).collect(), select, what="load"),
         *(kind(f"ALTER TABLE {t} {change}", own) for change in changes),
-        *(kind(f"SELECT count(*) FROM {t}.{part}", select, by=["alice"]) for part in parts),
+        *(kind(f"SELECT count(*) FROM {t}.{part}", select) for part in parts),
         kind(f"UPDATE {t}.branch_test SET id = 7", modify, select),
         kind(procedure("fast_forward", "branch => 'main', to => 'test'"), own),
         kind(f"ALTER TABLE {t} DROP BRANCH test", own),
@@ -265,6 +267,9 @@ def a_replaced_table_keeps_its_owner_and_its_log_names_each_writer(schema, using
     with granted(rights_on(t)[:2]):
         run("bob", lambda it: it.sql(f"DELETE FROM {t}"))
     equal(authors(t, using), ["alice", "admins", "bob"])
+    if using == "delta":
+        run("alice", lambda it: it.sql("SELECT 'a' AS who").writeTo(t).option("userMetadata", "mine").append())
+        equal(authors(t, using)[-1], "mine")
 
 
 def strangers_see_no_tables(schema):
@@ -282,6 +287,7 @@ def a_replaced_view_does_not_keep_the_rights_of_its_old_owner():
     with granted([f"SELECT ON {SECRET}"]):
         run("bob", f"CREATE OR REPLACE VIEW {view} AS SELECT id FROM {SECRET}")
     refused("bob", f"SELECT * FROM {view}")
+    run("bob", f"DROP VIEW {view}")
 
 
 def a_constraint_with_code_is_refused_when_rows_are_written():
@@ -304,7 +310,7 @@ def the_history_has_the_tables_of_each_statement():
         tables = [grant.split(" ON ") for grant in grants if re.fullmatch(r"\w+ ON [\w.]+", grant)]
         reads = {table for right, table in tables if right == "SELECT"}
         writes = {table for right, table in tables if right != "SELECT"}
-        writes |= set(re.findall(r"^CREATE \w+ ([\w.]+) ", sql.replace(f" {SCHEMA}.", f" {HOME}.")))
+        writes |= set(re.findall(r"^CREATE (?:TABLE|VIEW) ([\w.]+) ", sql.replace(f" {SCHEMA}.", f" {HOME}.")))
 
         def recorded():
             statement = call("admin", "GET", path)

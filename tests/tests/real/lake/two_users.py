@@ -47,9 +47,8 @@ def a_reader_sees_each_write_of_the_other_server(using, writer, reader):
     assert "InMemoryRelation" in reader.sql(f"EXPLAIN SELECT * FROM {t}").first()[0], "not cached any more"
     writer.sql(f"ALTER TABLE {t} ADD COLUMNS (more INT)")
     equal(reader.sql(f"SELECT * FROM {t} LIMIT 1").columns, ["id", "more"])
-    writer.sql(f"DROP TABLE {t}")
-    create(writer, t, using)
-    equal(reads[-1](), 3, "a new table of that name")
+    writer.sql(f"REPLACE TABLE {t} USING {using} AS SELECT 5L AS id")
+    equal(reads[-1](), 5, "replaced")
     for view in ("of_frame", "of_sql"):
         reader.catalog.dropTempView(view)
 

@@ -13,8 +13,8 @@ def build(folder, steps, *options):
     project = Path(__file__).resolve().with_name("shop")
     command = [Path(sys.executable).with_name("dbt"), "build", "--project-dir", project, "--profiles-dir", project]
     command += ["--target-path", folder, "--log-path", folder, *options]
-    variables = os.environ | {"SCHEMA": SCHEMA, "SPARK_REMOTE": remote("alice")}
-    printed = subprocess.run(command, env=variables, stdout=subprocess.PIPE, text=True).stdout
+    variables = os.environ | {"SCHEMA": SCHEMA, "SPARK_REMOTE": remote("alice"), "PYTHONWARNINGS": "ignore"}
+    printed = subprocess.run(command, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
     print(printed)
     assert f"PASS={steps} WARN=0 ERROR=0" in printed
 

@@ -1,17 +1,17 @@
 package org.libra.spark;
 
-import org.libra.spark.compat.CallStack;
-import org.libra.spark.rights.CheckProcedureRights;
-import org.libra.spark.rights.RecordUserInTableFormats;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.launch.BatchListener;
+import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RequiredRights;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -42,7 +42,8 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
               extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(
                   session -> new UsedTables((SparkSession) session, true));
-extensions.injectHintResolutionRule(session -> new UsedTables((SparkSession) session, false));
+              extensions.injectHintResolutionRule(
+                  session -> new UsedTables((SparkSession) session, false));
               LibraExtensions.installForBatch(extensions, context);
               return BoxedUnit.UNIT;
             });
@@ -70,10 +71,10 @@ extensions.injectHintResolutionRule(session -> new UsedTables((SparkSession) ses
   /** Records the tables that a plan reads and writes, for Libra's query history. */
   private static final class UsedTables extends Rule<LogicalPlan> {
     private final SparkSession session;
-private final boolean isAnalyzed;
+    private final boolean isAnalyzed;
 
     UsedTables(SparkSession session, boolean isAnalyzed) {
-this.isAnalyzed = isAnalyzed;
+      this.isAnalyzed = isAnalyzed;
       this.session = session;
     }
 
@@ -81,9 +82,14 @@ this.isAnalyzed = isAnalyzed;
     public LogicalPlan apply(LogicalPlan plan) {
       try {
         RequiredRights needs = new RequiredRights(session, Grants.current());
-if (isAnalyzed) { needs.add(plan, Caller.current()); } else { CheckProcedureRights.addCalls(plan, needs, session); }
-if (needs.hasTables() && !CallStack.isInTableFormat()) {
-        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());}
+        if (isAnalyzed) {
+          needs.add(plan, Caller.current());
+        } else {
+          CheckProcedureRights.addCalls(plan, needs, session);
+        }
+        if (needs.hasTables() && !CallStack.isInTableFormat()) {
+          BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
+        }
       } catch (RuntimeException | LinkageError error) {
         // Only log the error: the list of tables is for the query history, and must not fail the
         // program.

@@ -1,18 +1,18 @@
 package org.libra.spark;
 
-import org.libra.spark.tables.RefreshCachedSnapshots;
-import org.libra.spark.rights.CheckTableFormatRights;
-import org.libra.spark.rights.RecordUserInTableFormats;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.GrantStatements;
 import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
+import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
@@ -20,6 +20,7 @@ import org.libra.spark.tables.InlineCurrentUser;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
 import org.libra.spark.tables.PassSaveModeToCommit;
+import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.tables.TableSettings;
@@ -79,11 +80,15 @@ final class LibraExtensions {
             });
     extensions.injectHintResolutionRule(
         session -> new CheckProcedureRights((SparkSession) session));
-extensions.injectHintResolutionRule(session -> new CheckTableFormatRights((SparkSession) session));
+    extensions.injectHintResolutionRule(
+        session -> new CheckTableFormatRights((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
     extensions.injectHintResolutionRule(session -> new RecordSchemaOwner((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
+    if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
+      extensions.injectPlannerStrategy(session -> RightsCheck.ofTimeTravel((SparkSession) session));
+    }
     shareTables(extensions);
   }
 
@@ -127,8 +132,8 @@ extensions.injectHintResolutionRule(session -> new CheckTableFormatRights((Spark
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
-RecordUserInTableFormats.configure(context.conf());
-RefreshCachedSnapshots.configure(context.conf());
+    RecordUserInTableFormats.configure(context.conf());
+    RefreshCachedSnapshots.configure(context.conf());
   }
 
   /**
@@ -136,7 +141,8 @@ RefreshCachedSnapshots.configure(context.conf());
    * and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
-extensions.injectPlanNormalizationRule(session -> new RecordUserInTableFormats((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new RecordUserInTableFormats((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new KeepOwnerOnReplace((SparkSession) session));
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
@@ -155,8 +161,10 @@ extensions.injectPlanNormalizationRule(session -> new RecordUserInTableFormats((
         session -> RefreshFileLists.beforeExecution((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new InlineCurrentUser((SparkSession) session));
-extensions.injectHintResolutionRule(session -> new RefreshCachedSnapshots((SparkSession) session, false));
-extensions.injectPlanNormalizationRule(session -> new RefreshCachedSnapshots((SparkSession) session, true));
+    extensions.injectHintResolutionRule(
+        session -> new RefreshCachedSnapshots((SparkSession) session, false));
+    extensions.injectPlanNormalizationRule(
+        session -> new RefreshCachedSnapshots((SparkSession) session, true));
     // This rule comes last, because it must see the same final plan that Spark looks up in its
     // cache.
     extensions.injectPlanNormalizationRule(

@@ -4,6 +4,7 @@ import java.util.Locale;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
@@ -23,11 +24,15 @@ public final class CallStack {
   static final Frame EXPLAIN = new Frame(ExplainCommand.class, "run");
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
+  static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final String VIEW_RESOLUTION = "ViewResolution";
   private static final String SPARK_SQL = "org.apache.spark.sql.";
 
-/** The classes with which Delta analyzes the user's own statement. */
-private static final Pattern DELTA_ANALYSIS = Pattern.compile(Pattern.quote(TableFormats.DELTA) + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
+  /** The classes with which Delta analyzes the user's own statement. */
+  private static final Pattern DELTA_ANALYSIS =
+      Pattern.compile(
+          Pattern.quote(TableFormats.DELTA)
+              + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
 
   private CallStack() {}
 
@@ -47,6 +52,11 @@ private static final Pattern DELTA_ANALYSIS = Pattern.compile(Pattern.quote(Tabl
   /** Returns whether the current thread is inside {@code catalog.refreshTable}. */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();
+  }
+
+  /** Returns whether the current thread runs the subquery of a {@code TIMESTAMP AS OF}. */
+  public static boolean isInTimeTravel() {
+    return TIME_TRAVEL.isOnStack();
   }
 
   /** Returns whether the current thread is analyzing the query of a view. */
@@ -79,11 +89,15 @@ private static final Pattern DELTA_ANALYSIS = Pattern.compile(Pattern.quote(Tabl
             });
   }
 
-/** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
-public static boolean isInTableFormat() {
-return has(type -> type.startsWith(TableFormats.ICEBERG) || type.equals("io.delta.tables.execution.VacuumTableCommand")
- || (type.startsWith(TableFormats.DELTA) && !DELTA_ANALYSIS.matcher(type).matches()), (type, method) -> true);
-}
+  /** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
+  public static boolean isInTableFormat() {
+    return has(
+        type ->
+            type.startsWith(TableFormats.ICEBERG)
+                || type.equals("io.delta.tables.execution.VacuumTableCommand")
+                || (type.startsWith(TableFormats.DELTA) && !DELTA_ANALYSIS.matcher(type).matches()),
+        (type, method) -> true);
+  }
 
   /**
    * Returns whether the current call stack contains a matching method.

@@ -47,9 +47,9 @@ public final class TableFormats {
       return deltaTable(get(object, "catalogTable"), object);
     }
     return switch (type) {
-      case "DeltaSink" -> new DeltaTable(get(object, "catalogTable"), get(object, "path").toString());
-case "DeltaTableV2" ->
-          deltaTable(get(object, "catalogTable"), get(object, "deltaLog"));
+      case "DeltaSink" ->
+          new DeltaTable(get(object, "catalogTable"), get(object, "path").toString());
+      case "DeltaTableV2" -> deltaTable(get(object, "catalogTable"), get(object, "deltaLog"));
       case "DeltaCDFRelation" ->
           deltaTable(
               get(object, "catalogTableOpt"),
@@ -86,7 +86,10 @@ case "DeltaTableV2" ->
     if (table == null || !table.getClass().getName().startsWith(ICEBERG + "spark.source.")) {
       return null;
     }
-    Object base = table.getClass().getSimpleName().equals("SparkChangelogTable") ? privateField(table, "table") : get(table, "table");
+    Object base =
+        table.getClass().getSimpleName().equals("SparkChangelogTable")
+            ? privateField(table, "table")
+            : get(table, "table");
     for (Class<?> type = base.getClass(); type != null; type = type.getSuperclass()) {
       if (type.getName().equals(ICEBERG + "BaseMetadataTable")) {
         base = get(base, "table");
@@ -105,7 +108,8 @@ case "DeltaTableV2" ->
   /** Returns the properties of a view. Its class differs between versions of Spark. */
   public static Map<String, String> viewProperties(CatalogPlugin catalog, Identifier view) {
     try {
-      Object found = catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
+      Object found =
+          catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
       return get(found, "properties");
     } catch (ReflectiveOperationException dropped) {
       return Map.of();
@@ -115,10 +119,13 @@ case "DeltaTableV2" ->
   /** Returns whether this is Spark's wrapper around a Java function of Iceberg. */
   public static boolean wrapsFunctionOfIceberg(Object function) {
     Field[] captured = function.getClass().getDeclaredFields();
-if (!function.getClass().getName().startsWith("org.apache.spark.sql.") || captured.length != 1) { return false; }
-Object wrapped = privateField(function, captured[0].getName());
-return wrapped != null && isOfIceberg(wrapped);
-}
+    if (!function.getClass().getName().startsWith("org.apache.spark.sql.")
+        || captured.length != 1) {
+      return false;
+    }
+    Object wrapped = privateField(function, captured[0].getName());
+    return wrapped != null && isOfIceberg(wrapped);
+  }
 
   /** Adds an entry to the summary of each Iceberg snapshot that this thread will write. */
   @SuppressWarnings("unchecked")
@@ -153,14 +160,24 @@ return wrapped != null && isOfIceberg(wrapped);
     } catch (InvocationTargetException failed) {
       throw TableFormats.<RuntimeException>rethrow(failed.getCause());
     } catch (ReflectiveOperationException error) {
-throw unknownVersion(value, error); } }
+      throw unknownVersion(value, error);
+    }
+  }
 
-private static Object privateField(Object object, String name) {
-try { Field field = object.getClass().getDeclaredField(name); field.setAccessible(true); return field.get(object);
-} catch (ReflectiveOperationException error) { throw unknownVersion(object, error); } }
+  private static Object privateField(Object object, String name) {
+    try {
+      Field field = object.getClass().getDeclaredField(name);
+      field.setAccessible(true);
+      return field.get(object);
+    } catch (ReflectiveOperationException error) {
+      throw unknownVersion(object, error);
+    }
+  }
 
-private static IllegalStateException unknownVersion(Object object, Exception cause) {
-return new IllegalStateException("Libra's plug-in does not know this version of " + object.getClass().getName(), cause); }
+  private static IllegalStateException unknownVersion(Object object, Exception cause) {
+    return new IllegalStateException(
+        "Libra's plug-in does not know this version of " + object.getClass().getName(), cause);
+  }
 
   @SuppressWarnings("unchecked")
   private static <E extends Throwable> E rethrow(Throwable error) throws E {

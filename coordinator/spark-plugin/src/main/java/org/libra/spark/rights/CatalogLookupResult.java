@@ -76,7 +76,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
    */
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
-if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
+    if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
       return ownerOfTable(
           new TableIdentifier(table.name(), Option.apply(table.namespace()[0])), session);
     }

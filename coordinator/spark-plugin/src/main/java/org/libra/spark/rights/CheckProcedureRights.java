@@ -1,11 +1,8 @@
 package org.libra.spark.rights;
 
-import java.util.ArrayList;
 import java.util.List;
-import java.util.Set;
 import java.util.Locale;
-import org.libra.spark.compat.CallStack;
-import org.libra.spark.grants.Right;
+import java.util.Set;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedProcedure;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.Literal;
@@ -16,7 +13,7 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -31,26 +28,26 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
    */
   private static final Set<String> OF_TABLES =
       Set.of(
-          
           "cherrypick_snapshot",
           "compute_partition_stats",
-"compute_table_stats",
+          "compute_table_stats",
           "expire_snapshots",
           "fast_forward",
-"publish_changes",
-"remove_orphan_files",
-"rewrite_data_files",
+          "publish_changes",
+          "remove_orphan_files",
+          "rewrite_data_files",
           "rewrite_manifests",
           "rewrite_position_delete_files",
           "rollback_to_snapshot",
           "rollback_to_timestamp",
           "set_current_snapshot");
 
-/** Those that only read this table. */
-private static final Set<String> OF_READERS = Set.of("ancestors_of", "create_changelog_view");
+  /** Those that only read this table. */
+  private static final Set<String> OF_READERS = Set.of("ancestors_of", "create_changelog_view");
 
-/** Those whose arguments can name any file that Spark can reach. So they need CODE too. */
-private static final Set<String> OF_ALL_FILES = Set.of("add_files", "migrate", "register_table", "rewrite_table_path", "snapshot");
+  /** Those whose arguments can name any file that Spark can reach. So they need CODE too. */
+  private static final Set<String> OF_ALL_FILES =
+      Set.of("add_files", "migrate", "register_table", "rewrite_table_path", "snapshot");
 
   private final SparkSession session;
 
@@ -60,43 +57,56 @@ private static final Set<String> OF_ALL_FILES = Set.of("add_files", "migrate", "
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-Grants grants = Grants.current();
-RequiredRights needs = new RequiredRights(session, grants);
-addCalls(plan, needs, session);
-RightsCheck.recordAndCheck(needs, grants);
-return plan;
-}
+    Grants grants = Grants.current();
+    RequiredRights needs = new RequiredRights(session, grants);
+    addCalls(plan, needs, session);
+    RightsCheck.recordAndCheck(needs, grants);
+    return plan;
+  }
 
-/** Adds the rights for the calls in a plan that is not analyzed yet. */
-public static void addCalls(LogicalPlan plan, RequiredRights needs, SparkSession session) {
-plan.foreach(node -> {
-if (node instanceof Call call && !call.procedure().resolved()) { add(call, needs, new ObjectNames(session)); }
-return null; });
-}
+  /** Adds the rights for the calls in a plan that is not analyzed yet. */
+  public static void addCalls(LogicalPlan plan, RequiredRights needs, SparkSession session) {
+    plan.foreach(
+        node -> {
+          if (node instanceof Call call && !call.procedure().resolved()) {
+            add(call, needs, new ObjectNames(session));
+          }
+          return null;
+        });
+  }
 
-private static void add(Call call, RequiredRights needs, ObjectNames names) {
-Caller caller = Caller.current();
-if (!(call.procedure() instanceof UnresolvedProcedure procedure)) {
-needs.addOwnership(Securable.adminCommand("a procedure whose name is computed"), caller);
-return;
-}
-String name = procedure.nameParts().last().toLowerCase(Locale.ROOT);
-Securable catalog = names.catalog(CollectionConverters.asJava(procedure.nameParts()));
-String argument = OF_TABLES.contains(name) || OF_READERS.contains(name) ? table(call) : null;
-List<String> table = argument == null ? null : names.tableIn(catalog, argument);
-if (table == null) { needs.addOwnership(catalog, caller); } else {
-needs.addTable(table, OF_READERS.contains(name) ? Right.SELECT : Right.OWN, caller);
-}
-if (OF_ALL_FILES.contains(name) || (name.equals("remove_orphan_files") && namesFiles(call))) {
-needs.need(Right.CODE, Securable.ALL_CODE, caller);
-}
-}
+  private static void add(Call call, RequiredRights needs, ObjectNames names) {
+    Caller caller = Caller.current();
+    if (!(call.procedure() instanceof UnresolvedProcedure procedure)) {
+      needs.addOwnership(Securable.adminCommand("a procedure whose name is computed"), caller);
+      return;
+    }
+    String name = procedure.nameParts().last().toLowerCase(Locale.ROOT);
+    Securable catalog = names.catalog(CollectionConverters.asJava(procedure.nameParts()));
+    String argument = OF_TABLES.contains(name) || OF_READERS.contains(name) ? table(call) : null;
+    List<String> table = argument == null ? null : names.tableIn(catalog, argument);
+    if (table == null) {
+      needs.addOwnership(catalog, caller);
+    } else {
+      needs.addTable(table, OF_READERS.contains(name) ? Right.SELECT : Right.OWN, caller);
+    }
+    if (OF_ALL_FILES.contains(name) || (name.equals("remove_orphan_files") && namesFiles(call))) {
+      needs.need(Right.CODE, Securable.ALL_CODE, caller);
+    }
+  }
 
-/** Returns whether {@code remove_orphan_files} is told where to look. Its third argument is a folder. */
-private static boolean namesFiles(Call call) {
-return call.args().count(it -> !(it instanceof NamedArgumentExpression)) > 2
-|| call.args().exists(it -> it instanceof NamedArgumentExpression named && named.key().toLowerCase(Locale.ROOT).matches("location|file_list_view"));
-}
+  /**
+   * Returns whether {@code remove_orphan_files} is told where to look. Its third argument is a
+   * folder.
+   */
+  private static boolean namesFiles(Call call) {
+    return call.args().count(it -> !(it instanceof NamedArgumentExpression)) > 2
+        || call.args()
+            .exists(
+                it ->
+                    it instanceof NamedArgumentExpression named
+                        && named.key().toLowerCase(Locale.ROOT).matches("location|file_list_view"));
+  }
 
   /** Returns the value of the argument {@code table}; null if it is missing or is not a literal. */
   private static String table(Call call) {

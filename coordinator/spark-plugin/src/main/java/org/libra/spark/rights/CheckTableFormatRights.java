@@ -1,9 +1,6 @@
 package org.libra.spark.rights;
 
 import java.util.List;
-import org.apache.spark.sql.catalyst.plans.logical.ScriptTransformation;
-import org.apache.spark.sql.catalyst.plans.logical.Project;
-import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ExpressionWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
@@ -12,7 +9,10 @@ import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.ExpressionInfo;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Project;
+import org.apache.spark.sql.catalyst.plans.logical.ScriptTransformation;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
@@ -88,16 +88,18 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
     if (expression instanceof UnresolvedFunction function) {
       return !function.isInternal() && !isHarmless(function);
     }
-if (expression instanceof SubqueryExpression subquery) {
-return subquery.plan().exists(CheckTableFormatRights::isUncheckedNode) || mayReadOrRunCode(subquery.plan());
-}
-return expression instanceof ExpressionWithUnresolvedIdentifier;
-}
+    if (expression instanceof SubqueryExpression subquery) {
+      return subquery.plan().exists(CheckTableFormatRights::isUncheckedNode)
+          || mayReadOrRunCode(subquery.plan());
+    }
+    return expression instanceof ExpressionWithUnresolvedIdentifier;
+  }
 
-/** For {@code replaceUsing}, Delta builds a subquery that filters the user's rows. */
-private static boolean isUncheckedNode(LogicalPlan node) {
-return node instanceof ScriptTransformation || !(node.resolved() || node instanceof Filter || node instanceof Project);
-}
+  /** For {@code replaceUsing}, Delta builds a subquery that filters the user's rows. */
+  private static boolean isUncheckedNode(LogicalPlan node) {
+    return node instanceof ScriptTransformation
+        || !(node.resolved() || node instanceof Filter || node instanceof Project);
+  }
 
   /** A session can have a function of its own with the name of a built-in one. */
   private boolean isHarmless(UnresolvedFunction function) {

@@ -1,13 +1,13 @@
 package org.libra.spark.rights;
 
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.List;
 import org.libra.spark.grants.Right;
 
 /**
- * The right that each command of Spark, Delta and Iceberg needs on its target. Only administrators may run a
- * command that is not listed here. A test compares the lists with their jars.
+ * The right that each command of Spark, Delta and Iceberg needs on its target. Only administrators
+ * may run a command that is not listed here. A test compares the lists with their jars.
  */
 final class CommandRights {
   /**
@@ -54,7 +54,7 @@ final class CommandRights {
           "ShowFunctions",
           "ShowFunctionsCommand",
           "ShowIcebergViews",
-"ShowNamespacesCommand",
+          "ShowNamespacesCommand",
           "ShowProceduresCommand",
           "ShowTables",
           "ShowTablesCommand",
@@ -205,39 +205,57 @@ final class CommandRights {
           "UnsetTableProperties",
           "UnsetViewProperties");
 
-private static final Map<Right, Set<String>> OF_ICEBERG = Map.of(Right.CREATE, Set.of("CreateIcebergView"), Right.OWN, Set.of("AddPartitionField",
-"CreateOrReplaceBranch",
-"CreateOrReplaceTag",
-"DropBranch",
-"DropIcebergView",
-"DropIdentifierFields",
-"DropPartitionField",
-"DropTag",
-"ReplacePartitionField",
-"SetIdentifierFields",
-"SetWriteDistributionAndOrdering"));
+  private static final Map<Right, Set<String>> OF_ICEBERG =
+      Map.of(
+          Right.CREATE,
+          Set.of("CreateIcebergView"),
+          Right.OWN,
+          Set.of(
+              "AddPartitionField",
+              "CreateOrReplaceBranch",
+              "CreateOrReplaceTag",
+              "DropBranch",
+              "DropIcebergView",
+              "DropIdentifierFields",
+              "DropPartitionField",
+              "DropTag",
+              "ReplacePartitionField",
+              "SetIdentifierFields",
+              "SetWriteDistributionAndOrdering"));
 
-private static final Map<Right, Set<String>> OF_DELTA = Map.of(Right.SELECT, Set.of("CloneTableCommand",
-"DescribeDeltaDetailCommand",
-"DescribeDeltaHistoryCommand",
-"ShowDeltaPartitionsCommand",
-"ShowDeltaTableColumnsCommand"), Right.MODIFY, Set.of("DeleteCommand",
-"DeltaDynamicPartitionOverwriteCommand",
-"DeltaInsertReplaceOnOrUsingCommand",
-"DeltaMergeInto",
-"MergeIntoCommand",
-"TruncateDeltaTableCommand",
-"UpdateCommand"), Right.CREATE, Set.of("CreateDeltaTableCommand"), Right.OWN, Set.of("AlterColumnSyncIdentity",
-"AlterTableAddConstraint",
-"AlterTableDropConstraint",
-"AlterTableDropFeature",
-"ConvertToDeltaCommand",
-"DeltaGenerateCommand",
-"DeltaReorgTable",
-"DeltaReorgTableCommand",
-"OptimizeTableCommand",
-"RestoreTableCommand",
-"VacuumTableCommand"));
+  private static final Map<Right, Set<String>> OF_DELTA =
+      Map.of(
+          Right.SELECT,
+          Set.of(
+              "CloneTableCommand",
+              "DescribeDeltaDetailCommand",
+              "DescribeDeltaHistoryCommand",
+              "ShowDeltaPartitionsCommand",
+              "ShowDeltaTableColumnsCommand"),
+          Right.MODIFY,
+          Set.of(
+              "DeleteCommand",
+              "DeltaDynamicPartitionOverwriteCommand",
+              "DeltaInsertReplaceOnOrUsingCommand",
+              "DeltaMergeInto",
+              "MergeIntoCommand",
+              "TruncateDeltaTableCommand",
+              "UpdateCommand"),
+          Right.CREATE,
+          Set.of("CreateDeltaTableCommand"),
+          Right.OWN,
+          Set.of(
+              "AlterColumnSyncIdentity",
+              "AlterTableAddConstraint",
+              "AlterTableDropConstraint",
+              "AlterTableDropFeature",
+              "ConvertToDeltaCommand",
+              "DeltaGenerateCommand",
+              "DeltaReorgTable",
+              "DeltaReorgTableCommand",
+              "OptimizeTableCommand",
+              "RestoreTableCommand",
+              "VacuumTableCommand"));
 
   /** Commands that write to a path. */
   private static final Set<String> PATH =
@@ -272,13 +290,13 @@ private static final Map<Right, Set<String>> OF_DELTA = Map.of(Right.SELECT, Set
 
   /** Returns the right that the command needs; null if it needs none, or is not known. */
   static Right of(String command) {
-for (Map<Right, Set<String>> commands : List.of(BY_RIGHT, OF_DELTA, OF_ICEBERG)) {
-for (Map.Entry<Right, Set<String>> entry : commands.entrySet()) {
-      if (entry.getValue().contains(command)) {
-        return entry.getKey();
+    for (Map<Right, Set<String>> commands : List.of(BY_RIGHT, OF_DELTA, OF_ICEBERG)) {
+      for (Map.Entry<Right, Set<String>> entry : commands.entrySet()) {
+        if (entry.getValue().contains(command)) {
+          return entry.getKey();
+        }
       }
     }
-    }
-return null;
+    return null;
   }
 }

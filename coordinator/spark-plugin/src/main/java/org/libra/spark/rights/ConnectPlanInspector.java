@@ -8,7 +8,6 @@ import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
-import org.sparkproject.connect.protobuf.Any;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
 import org.libra.spark.compat.ConnectMessages;
@@ -16,6 +15,7 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.sparkproject.connect.protobuf.Any;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.CodedInputStream;
 import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
@@ -76,9 +76,9 @@ public final class ConnectPlanInspector {
       String type = message.getDescriptorForType().getFullName();
       if (ConnectMessages.USER_CODE_MESSAGES.contains(type)) {
         needs.add(code);
-} else if (message instanceof Any it && it.getTypeUrl().contains("delta.connect.")) {
-// Delta's extension of Spark Connect calls Delta directly, and not always through a plan.
-needs.add(code);
+      } else if (message instanceof Any it && it.getTypeUrl().contains("delta.connect.")) {
+        // Delta's extension of Spark Connect calls Delta directly, and not always through a plan.
+        needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
         needs.add(
             new RequiredRight(

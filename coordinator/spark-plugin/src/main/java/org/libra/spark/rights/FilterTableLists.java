@@ -3,8 +3,6 @@ package org.libra.spark.rights;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import org.libra.spark.compat.CaseClass;
-import org.libra.spark.compat.TableFormats;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
@@ -21,7 +19,9 @@ import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.command.ShowTablesCommand;
 import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -54,9 +54,10 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
       return views.copy(filtered(schema), views.pattern(), views.output());
     }
-if (plan.nodeName().equals("ShowIcebergViews") && TableFormats.get(plan, "namespace") instanceof ResolvedNamespace schema) {
-return CaseClass.copy(plan, "namespace", filtered(schema));
-}
+    if (plan.nodeName().equals("ShowIcebergViews")
+        && TableFormats.get(plan, "namespace") instanceof ResolvedNamespace schema) {
+      return CaseClass.copy(plan, "namespace", filtered(schema));
+    }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);
     }

@@ -28,11 +28,11 @@ final class ObjectNames {
   }
 
   Securable table(List<String> name) {
-return Securable.catalogObject(Securable.Kind.TABLE, fullName(name), null);
-}
+    return Securable.catalogObject(Securable.Kind.TABLE, fullName(name), null);
+  }
 
-/** Returns the full name of a table. It keeps its spelling, which matters to some catalogs. */
-List<String> fullName(List<String> name) {
+  /** Returns the full name of a table. It keeps its spelling, which matters to some catalogs. */
+  List<String> fullName(List<String> name) {
     List<String> all = new ArrayList<>();
     if (name.size() == 1) {
       all.add(catalogs.currentCatalog().name());
@@ -42,18 +42,22 @@ List<String> fullName(List<String> name) {
     return all;
   }
 
-/** Returns the full name of the table in a procedure's argument; null if it is not certain. */
-List<String> tableIn(Securable catalog, String table) {
+  /** Returns the full name of the table in a procedure's argument; null if it is not certain. */
+  List<String> tableIn(Securable catalog, String table) {
     try {
       List<String> name =
           new ArrayList<>(
               CollectionConverters.asJava(
                   session.sessionState().sqlParser().parseMultipartIdentifier(table)));
-if (name.size() == 1) { return catalog(name).equals(catalog) ? fullName(name) : null; }
+      if (name.size() == 1) {
+        return catalog(name).equals(catalog) ? fullName(name) : null;
+      }
       if (!name.get(0).equalsIgnoreCase(catalog.name().get(0))) {
         name.add(0, catalog.name().get(0));
       }
-      return name; } catch (Exception unreadable) { return null;
+      return name;
+    } catch (Exception unreadable) {
+      return null;
     }
   }
 

@@ -66,7 +66,7 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
     return caller.isEmpty() ? session.sparkContext().conf().get(BATCH_USER, "") : caller;
   }
 
-@SuppressWarnings("unchecked")
+  @SuppressWarnings("unchecked")
   private LogicalPlan withOwner(LogicalPlan create) {
     ResolvedIdentifier view = TableFormats.get(create, "child");
     String kept =
@@ -75,7 +75,9 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
             : TableObjects.ownerOfView((ViewCatalog) view.catalog(), view.identifier());
     String owner = kept == null ? user() : kept;
     Map<String, String> properties = TableFormats.get(create, "properties");
-for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) { properties = properties.updated(key, owner); }
-return CaseClass.copy(create, "properties", properties);
+    for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) {
+      properties = properties.updated(key, owner);
+    }
+    return CaseClass.copy(create, "properties", properties);
   }
 }

@@ -7,12 +7,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Pattern;
-import org.libra.spark.compat.CallStack;
-import org.apache.spark.sql.catalyst.plans.logical.UnsetViewProperties;
-import org.apache.spark.sql.catalyst.plans.logical.SetViewProperties;
-import org.apache.spark.sql.catalyst.plans.logical.MapPartitions;
-import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
-import org.libra.spark.compat.TableFormats;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
@@ -24,6 +18,7 @@ import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTempView;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -31,9 +26,12 @@ import org.apache.spark.sql.catalyst.expressions.PlanExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.MapPartitions;
 import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
+import org.apache.spark.sql.catalyst.plans.logical.SetViewProperties;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpec;
+import org.apache.spark.sql.catalyst.plans.logical.UnsetViewProperties;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
@@ -53,7 +51,9 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.sources.DataSourceRegister;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -85,7 +85,7 @@ public final class RequiredRights {
           "originalTable",
           "relation",
           "table",
-"target",
+          "target",
           "targetTable");
 
   private static final Set<String> PATHS = Set.of("location", "path");
@@ -98,8 +98,9 @@ public final class RequiredRights {
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
-/** The properties of a view of Iceberg that say what it reads, and with whose rights. */
-private static final Pattern VIEW_MEANING = Pattern.compile("view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner");
+  /** The properties of a view of Iceberg that say what it reads, and with whose rights. */
+  private static final Pattern VIEW_MEANING =
+      Pattern.compile("view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner");
 
   /**
    * The data sources that keep their data at a known location: the table's folder, or a path or URL
@@ -128,8 +129,8 @@ private static final Pattern VIEW_MEANING = Pattern.compile("view\\..*|spark\\.s
   private final Set<Securable> reads = new HashSet<>();
   private final Set<Securable> writes = new HashSet<>();
 
-/** Counts the calls of {@link #need}, also those that repeat a right. */
-private int demanded;
+  /** Counts the calls of {@link #need}, also those that repeat a right. */
+  private int demanded;
 
   public RequiredRights(SparkSession session, Grants grants) {
     this.session = session;
@@ -198,15 +199,15 @@ private int demanded;
     }
   }
 
-/** Requires a right on the table with this full name. */
-void addTable(List<String> name, Right right, Caller caller) {
-named(name, new Demand(right, false), caller);
-}
+  /** Requires a right on the table with this full name. */
+  void addTable(List<String> name, Right right, Caller caller) {
+    named(name, new Demand(right, false), caller);
+  }
 
-/** Requires the right to create a table with this name, or to replace it if it exists. */
-void addCreation(List<String> name, Caller caller) {
-named(new ObjectNames(session).fullName(name), new Demand(Right.OWN, true), caller);
-}
+  /** Requires the right to create a table with this name, or to replace it if it exists. */
+  void addCreation(List<String> name, Caller caller) {
+    named(new ObjectNames(session).fullName(name), new Demand(Right.OWN, true), caller);
+  }
 
   /**
    * Returns whether the current thread's caller has at least one of the given rights on the table.
@@ -283,9 +284,10 @@ named(new ObjectNames(session).fullName(name), new Demand(Right.OWN, true), call
   }
 
   private void addCode(Object node, Caller caller) {
-// The views of create_changelog_view contain a function of Iceberg.
-boolean isOfIceberg = node instanceof MapPartitions map && TableFormats.wrapsFunctionOfIceberg(map.func());
-if (!isOfIceberg && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
+    // The views of create_changelog_view contain a function of Iceberg.
+    boolean isOfIceberg =
+        node instanceof MapPartitions map && TableFormats.wrapsFunctionOfIceberg(map.func());
+    if (!isOfIceberg && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
@@ -293,7 +295,7 @@ if (!isOfIceberg && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSim
   private void addRelation(LogicalPlan plan, Caller caller) {
     addCode(plan, caller);
     if (plan instanceof LogicalRelation relation) {
-table(relation, Right.SELECT, caller);
+      table(relation, Right.SELECT, caller);
     } else if (plan instanceof HiveTableRelation relation) {
       table(relation.tableMeta(), Right.SELECT, caller);
     } else if (plan instanceof DataSourceV2Relation relation) {
@@ -365,7 +367,9 @@ table(relation, Right.SELECT, caller);
     }
     Product product = (Product) command;
     Demand demand = right == Right.CREATE ? toCreate(product) : new Demand(right, false);
-if (addDeltaCommand(command, name, demand, caller)) { return; }
+    if (addDeltaCommand(command, name, demand, caller)) {
+      return;
+    }
     for (int i = 0; i < product.productArity(); i++) {
       element(product.productElementName(i), product.productElement(i), demand, caller);
     }
@@ -380,11 +384,13 @@ if (addDeltaCommand(command, name, demand, caller)) { return; }
           source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
           caller);
       options(save.options(), caller);
-if (TableFormats.isOfDelta(source) && save.options().contains("path")) { recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY); }
-} else if (command instanceof SetViewProperties set) {
-viewProperties(set.child(), set.properties().keys(), caller);
-} else if (command instanceof UnsetViewProperties unset) {
-viewProperties(unset.child(), unset.propertyKeys(), caller);
+      if (TableFormats.isOfDelta(source) && save.options().contains("path")) {
+        recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY);
+      }
+    } else if (command instanceof SetViewProperties set) {
+      viewProperties(set.child(), set.properties().keys(), caller);
+    } else if (command instanceof UnsetViewProperties unset) {
+      viewProperties(unset.child(), unset.propertyKeys(), caller);
     } else if (command instanceof RenameTable rename) {
       addNewSchema(rename, caller);
     } else if (command instanceof WriteToStream stream) {
@@ -392,65 +398,77 @@ viewProperties(unset.child(), unset.propertyKeys(), caller);
     }
   }
 
-/**
- * Adds the rights for the commands of Delta whose fields do not tell them.
- *
- * @return whether these are all rights that the command needs
- */
-private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
-switch (name) {
-case "DeleteCommand", "MergeIntoCommand", "UpdateCommand" -> {
-add(TableFormats.<LogicalPlan>get(command, "target"), caller);
-return false;
-}
-case "VacuumTableCommand" -> {
-// Delta resolves an inventory only while the command runs.
-if (TableFormats.<Boolean>get(command, "inventoryQuery", "isDefined") || TableFormats.<Boolean>get(command, "inventoryTable", "isDefined")) {
-need(Right.CODE, Securable.ALL_CODE, caller);
-}
-return false;
-}
-case "CloneTableCommand" -> {
-// The CreateDeltaTableCommand around it has the target.
-table(TableFormats.deltaTable(TableFormats.get(command, "sourceTable")), Right.SELECT, caller);
-}
-case "CreateDeltaTableCommand" -> {
-CatalogTable table = TableFormats.get(command, "table");
-if (table.tableType() != CatalogTableType.MANAGED()) { path(new Path(table.location()).toString(), caller); }
-if (!TableFormats.<Boolean>get(command, "tableByPath")) { identifier(table.identifier(), demand, "", caller); }
-element("query", TableFormats.get(command, "query"), demand, caller);
-}
-case "DeltaInsertReplaceOnOrUsingCommand" -> {
-TableFormats.DeltaTable table = TableFormats.deltaTable(TableFormats.get(command, "deltaTable"));
-table(table, Right.MODIFY, caller);
-table(table, Right.SELECT, caller);
-element("query", TableFormats.get(command, "query"), demand, caller);
-}
-case "ConvertToDeltaCommand" -> {
-// Delta takes the table of Spark's own catalog, also if a temporary view has its name.
-TableIdentifier table = TableFormats.get(command, "tableIdentifier");
-String current = String.join(".", session.sessionState().catalogManager().currentNamespace());
-String schema = table.database().getOrElse(() -> current);
-named(List.of("spark_catalog", schema, table.table()), demand, caller);
-if (SOURCES_WITH_PLACE.contains(schema.toLowerCase(Locale.ROOT))) {
-// The name may also be a relative path.
-path(table.table(), caller);
-}
-}
-default -> { return false; }
-}
-return true;
-}
+  /**
+   * Adds the rights for the commands of Delta whose fields do not tell them.
+   *
+   * @return whether these are all rights that the command needs
+   */
+  private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
+    switch (name) {
+      case "DeleteCommand", "MergeIntoCommand", "UpdateCommand" -> {
+        add(TableFormats.<LogicalPlan>get(command, "target"), caller);
+        return false;
+      }
+      case "VacuumTableCommand" -> {
+        // Delta resolves an inventory only while the command runs.
+        if (TableFormats.<Boolean>get(command, "inventoryQuery", "isDefined")
+            || TableFormats.<Boolean>get(command, "inventoryTable", "isDefined")) {
+          need(Right.CODE, Securable.ALL_CODE, caller);
+        }
+        return false;
+      }
+      case "CloneTableCommand" -> {
+        // The CreateDeltaTableCommand around it has the target.
+        table(
+            TableFormats.deltaTable(TableFormats.get(command, "sourceTable")),
+            Right.SELECT,
+            caller);
+      }
+      case "CreateDeltaTableCommand" -> {
+        CatalogTable table = TableFormats.get(command, "table");
+        if (table.tableType() != CatalogTableType.MANAGED()) {
+          path(new Path(table.location()).toString(), caller);
+        }
+        if (!TableFormats.<Boolean>get(command, "tableByPath")) {
+          identifier(table.identifier(), demand, "", caller);
+        }
+        element("query", TableFormats.get(command, "query"), demand, caller);
+      }
+      case "DeltaInsertReplaceOnOrUsingCommand" -> {
+        TableFormats.DeltaTable table =
+            TableFormats.deltaTable(TableFormats.get(command, "deltaTable"));
+        table(table, Right.MODIFY, caller);
+        table(table, Right.SELECT, caller);
+        element("query", TableFormats.get(command, "query"), demand, caller);
+      }
+      case "ConvertToDeltaCommand" -> {
+        // Delta takes the table of Spark's own catalog, also if a temporary view has its name.
+        TableIdentifier table = TableFormats.get(command, "tableIdentifier");
+        String current =
+            String.join(".", session.sessionState().catalogManager().currentNamespace());
+        String schema = table.database().getOrElse(() -> current);
+        named(List.of("spark_catalog", schema, table.table()), demand, caller);
+        if (SOURCES_WITH_PLACE.contains(schema.toLowerCase(Locale.ROOT))) {
+          // The name may also be a relative path.
+          path(table.table(), caller);
+        }
+      }
+      default -> {
+        return false;
+      }
+    }
+    return true;
+  }
 
-private void viewProperties(LogicalPlan view, Iterable<String> keys, Caller caller) {
-if (isViewOfIceberg(view) && keys.exists(key -> VIEW_MEANING.matcher(key).matches())) {
-need(Right.OWN, Securable.adminCommand("ALTER VIEW with these properties"), caller);
-}
-}
+  private void viewProperties(LogicalPlan view, Iterable<String> keys, Caller caller) {
+    if (isViewOfIceberg(view) && keys.exists(key -> VIEW_MEANING.matcher(key).matches())) {
+      need(Right.OWN, Securable.adminCommand("ALTER VIEW with these properties"), caller);
+    }
+  }
 
-private static boolean isViewOfIceberg(LogicalPlan plan) {
-return plan.nodeName().equals("ResolvedV2View");
-}
+  private static boolean isViewOfIceberg(LogicalPlan plan) {
+    return plan.nodeName().equals("ResolvedV2View");
+  }
 
   /**
    * Requires the CREATE right on the new schema if a RENAME moves a table to another schema. Some
@@ -458,12 +476,15 @@ return plan.nodeName().equals("ResolvedV2View");
    */
   private void addNewSchema(RenameTable rename, Caller caller) {
     List<String> name = CollectionConverters.asJava(rename.newName());
-LogicalPlan table = rename.child();
-if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
-CatalogPlugin catalog = TableFormats.get(table, "catalog");
-Securable old = Securable.table(catalog, TableFormats.get(table, "identifier"), null).parent();
-List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
-if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) { schema.add(0, catalog.name()); }
+    LogicalPlan table = rename.child();
+    if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
+      CatalogPlugin catalog = TableFormats.get(table, "catalog");
+      Securable old =
+          Securable.table(catalog, TableFormats.get(table, "identifier"), null).parent();
+      List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
+      if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) {
+        schema.add(0, catalog.name());
+      }
       Securable next = Securable.catalogObject(Securable.Kind.SCHEMA, schema, null);
       if (!next.equals(old)) {
         need(Right.CREATE, next, caller);
@@ -521,8 +542,8 @@ if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) { sch
       } else {
         add(plan, caller);
       }
-} else if (value instanceof Table && TableFormats.deltaTable(value) != null) {
-table(TableFormats.deltaTable(value), demand.right(), caller);
+    } else if (value instanceof Table && TableFormats.deltaTable(value) != null) {
+      table(TableFormats.deltaTable(value), demand.right(), caller);
     } else if (value instanceof Expression expression) {
       add(expression, caller);
     } else if (value instanceof String text && PATHS.contains(name)) {
@@ -550,7 +571,7 @@ table(TableFormats.deltaTable(value), demand.right(), caller);
       element("provider", table.provider(), demand, caller);
       element("properties", table.properties(), demand, caller);
       options(table.options(), caller);
-places(table.options(), PLACES, caller);
+      places(table.options(), PLACES, caller);
     } else if (value instanceof String provider && name.equals("provider") && demand.creates()) {
       provider(provider, caller);
     } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
@@ -579,11 +600,18 @@ places(table.options(), PLACES, caller);
   /** Adds the rights for the target of a command. */
   private void target(LogicalPlan target, Demand demand, Caller caller) {
     if (target instanceof ResolvedTable table) {
-table(TableObjects.of(table.catalog(), table.identifier(), table.table()), demand.right(), caller);
-} else if (isViewOfIceberg(target)) {
-named(TableFormats.<CatalogPlugin>get(target, "catalog"), TableFormats.get(target, "identifier"), demand, caller);
-} else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
-path(TableFormats.get(target, "path"), caller);
+      table(
+          TableObjects.of(table.catalog(), table.identifier(), table.table()),
+          demand.right(),
+          caller);
+    } else if (isViewOfIceberg(target)) {
+      named(
+          TableFormats.<CatalogPlugin>get(target, "catalog"),
+          TableFormats.get(target, "identifier"),
+          demand,
+          caller);
+    } else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
+      path(TableFormats.get(target, "path"), caller);
     } else if (target instanceof ResolvedIdentifier identifier) {
       named(identifier.catalog(), identifier.identifier(), demand, caller);
     } else if (target instanceof ResolvedPersistentView view) {
@@ -595,7 +623,7 @@ path(TableFormats.get(target, "path"), caller);
     } else if (target instanceof DataSourceV2Relation relation) {
       table(relation, demand.right(), caller);
     } else if (target instanceof LogicalRelation relation) {
-table(relation, demand.right(), caller);
+      table(relation, demand.right(), caller);
     } else if (target instanceof HiveTableRelation relation) {
       table(relation.tableMeta(), demand.right(), caller);
     } else if (target instanceof SubqueryAlias alias) {
@@ -611,25 +639,28 @@ table(relation, demand.right(), caller);
   }
 
   /** Adds the rights for a table or view that is given by its full name, and may not exist. */
-private void named(List<String> name, Demand demand, Caller caller) {
-String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
-CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
-int before = demanded;
-if (catalog instanceof TableCatalog) {
-named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
-}
-if (demanded == before) {
-// The lookup did not find the table, but require the right anyway. A case-sensitive catalog
-// may have the table under another spelling.
-need(demand.right(), Securable.catalogObject(Securable.Kind.TABLE, name, null), caller);
-}
-}
+  private void named(List<String> name, Demand demand, Caller caller) {
+    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
+    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    int before = demanded;
+    if (catalog instanceof TableCatalog) {
+      named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
+    }
+    if (demanded == before) {
+      // The lookup did not find the table, but require the right anyway. A case-sensitive catalog
+      // may have the table under another spelling.
+      need(demand.right(), Securable.catalogObject(Securable.Kind.TABLE, name, null), caller);
+    }
+  }
 
   /** Adds the rights for a table or view of this catalog, which may not exist. */
   private void named(CatalogPlugin catalog, Identifier identifier, Demand demand, Caller caller) {
-String folder = TableObjects.folder(catalog, identifier);
-if (folder != null) { table(Securable.path(folder), Right.OWN, caller); return; }
-if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
+    String folder = TableObjects.folder(catalog, identifier);
+    if (folder != null) {
+      table(Securable.path(folder), Right.OWN, caller);
+      return;
+    }
+    if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
       String schema = identifier.namespace()[0];
       identifier(new TableIdentifier(identifier.name(), Option.apply(schema)), demand, "", caller);
       return;
@@ -639,15 +670,15 @@ if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
     try {
       table = exists ? ((TableCatalog) catalog).loadTable(identifier) : null;
     } catch (Exception error) {
-if (catalog instanceof ViewCatalog views && views.viewExists(identifier)) {
-String owner = TableObjects.ownerOfView(views, identifier);
-need(demand.right(), Securable.table(catalog, identifier, owner), caller);
-return;
-}
-exists = mayExist(error);
-}
-named(TableObjects.of(catalog, identifier, table), exists, demand, caller);
-}
+      if (catalog instanceof ViewCatalog views && views.viewExists(identifier)) {
+        String owner = TableObjects.ownerOfView(views, identifier);
+        need(demand.right(), Securable.table(catalog, identifier, owner), caller);
+        return;
+      }
+      exists = mayExist(error);
+    }
+    named(TableObjects.of(catalog, identifier, table), exists, demand, caller);
+  }
 
   private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
     SessionCatalog catalog = catalog();
@@ -661,9 +692,14 @@ named(TableObjects.of(catalog, identifier, table), exists, demand, caller);
       return;
     }
     TableIdentifier table = catalog.qualifyIdentifier(named);
-CatalogPlugin plugin = session.sessionState().catalogManager().v2SessionCatalog();
-String folder = TableObjects.folder(plugin, Identifier.of(new String[] {table.database().get()}, named.table()));
-if (folder != null) { path(folder, caller); return; }
+    CatalogPlugin plugin = session.sessionState().catalogManager().v2SessionCatalog();
+    String folder =
+        TableObjects.folder(
+            plugin, Identifier.of(new String[] {table.database().get()}, named.table()));
+    if (folder != null) {
+      path(folder, caller);
+      return;
+    }
     String owner = null;
     boolean exists = demand.right() != null;
     try {
@@ -705,7 +741,9 @@ if (folder != null) { path(folder, caller); return; }
     }
     storage(
         table.storage(), known == null ? CatalogStorageFormat.empty() : known.storage(), caller);
-if (known == null || demand.creates()) { places(table.properties(), PLACES, caller); }
+    if (known == null || demand.creates()) {
+      places(table.properties(), PLACES, caller);
+    }
     if (known == null || !known.provider().equals(table.provider())) {
       element("provider", table.provider(), demand, caller);
     }
@@ -737,43 +775,58 @@ if (known == null || demand.creates()) { places(table.properties(), PLACES, call
   }
 
   private void table(CatalogTable table, Right right, Caller caller) {
-    need(right, named(catalog().qualifyIdentifier(table.identifier()), TableObjects.owner(table)), caller);
+    need(
+        right,
+        named(catalog().qualifyIdentifier(table.identifier()), TableObjects.owner(table)),
+        caller);
   }
 
-/** Requires a right on a table. One that is named by its folder needs PATH instead. */
-private void table(Securable table, Right right, Caller caller) {
-boolean isFolder = table.kind() == Securable.Kind.PATH;
-need(isFolder ? Right.PATH : right, table, caller);
-if (isFolder) { recordTableIn(table.fullName(), right); }
-}
+  /** Requires a right on a table. One that is named by its folder needs PATH instead. */
+  private void table(Securable table, Right right, Caller caller) {
+    boolean isFolder = table.kind() == Securable.Kind.PATH;
+    need(isFolder ? Right.PATH : right, table, caller);
+    if (isFolder) {
+      recordTableIn(table.fullName(), right);
+    }
+  }
 
-private void recordTableIn(String folder, Right right) {
-// The plans of a format are many, and are not in the history.
-CatalogTable table = CallStack.isInTableFormat() ? null : TableObjects.inFolder(folder, catalog());
-if (table != null) { (right == Right.SELECT ? reads : writes).add(named(table.identifier(), null)); }
-}
+  private void recordTableIn(String folder, Right right) {
+    // The plans of a format are many, and are not in the history.
+    CatalogTable table =
+        CallStack.isInTableFormat() ? null : TableObjects.inFolder(folder, catalog());
+    if (table != null) {
+      (right == Right.SELECT ? reads : writes).add(named(table.identifier(), null));
+    }
+  }
 
-private void table(TableFormats.DeltaTable table, Right right, Caller caller) {
-if (table.entry().isDefined()) { table(table.entry().get(), right, caller); } else { table(Securable.path(table.folder()), right, caller); }
-}
+  private void table(TableFormats.DeltaTable table, Right right, Caller caller) {
+    if (table.entry().isDefined()) {
+      table(table.entry().get(), right, caller);
+    } else {
+      table(Securable.path(table.folder()), right, caller);
+    }
+  }
 
-private void table(LogicalRelation relation, Right right, Caller caller) {
-if (relation.catalogTable().isDefined()) {
-table(relation.catalogTable().get(), right, caller);
-} else if (!(relation.relation() instanceof HadoopFsRelation files && TableFormats.isOfDelta(files.location()))) {
-source(relation.relation(), caller);
-} else if (!relation.isStreaming()) {
-// A micro-batch may lack the name of its table. The stream was checked when it began.
-for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) { table(Securable.path(folder.toString()), right, caller); }
-}
-}
+  private void table(LogicalRelation relation, Right right, Caller caller) {
+    if (relation.catalogTable().isDefined()) {
+      table(relation.catalogTable().get(), right, caller);
+    } else if (!(relation.relation() instanceof HadoopFsRelation files
+        && TableFormats.isOfDelta(files.location()))) {
+      source(relation.relation(), caller);
+    } else if (!relation.isStreaming()) {
+      // A micro-batch may lack the name of its table. The stream was checked when it began.
+      for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) {
+        table(Securable.path(folder.toString()), right, caller);
+      }
+    }
+  }
 
   private void table(DataSourceV2Relation relation, Right right, Caller caller) {
     if (relation.catalog().isDefined() && relation.identifier().isDefined()) {
       Identifier identifier = relation.identifier().get();
-table(TableObjects.of(relation.catalog().get(), identifier, relation.table()), right, caller);
-} else if (TableFormats.deltaTable(relation.table()) != null) {
-table(TableFormats.deltaTable(relation.table()), right, caller);
+      table(TableObjects.of(relation.catalog().get(), identifier, relation.table()), right, caller);
+    } else if (TableFormats.deltaTable(relation.table()) != null) {
+      table(TableFormats.deltaTable(relation.table()), right, caller);
     } else {
       source(relation.table(), caller);
     }
@@ -781,8 +834,10 @@ table(TableFormats.deltaTable(relation.table()), right, caller);
 
   /** Adds the rights for data that is in no catalog, such as files or a JDBC database. */
   private void source(Object source, Caller caller) {
-TableFormats.DeltaTable delta = TableFormats.deltaTable(source);
-if (delta != null) { table(delta, Right.SELECT, caller); } else if (source instanceof HadoopFsRelation files) {
+    TableFormats.DeltaTable delta = TableFormats.deltaTable(source);
+    if (delta != null) {
+      table(delta, Right.SELECT, caller);
+    } else if (source instanceof HadoopFsRelation files) {
       paths(files.location().rootPaths(), caller);
     } else if (source instanceof FileTable files) {
       paths(files.fileIndex().rootPaths(), caller);
@@ -801,8 +856,8 @@ if (delta != null) { table(delta, Right.SELECT, caller); } else if (source insta
     String files = "FileSink[";
     if (text.startsWith(files)) {
       path(text.substring(files.length(), text.length() - 1), caller);
-} else if (TableFormats.deltaTable(sink) == null) {
-// The sink of Delta is checked as a field of the command.
+    } else if (TableFormats.deltaTable(sink) == null) {
+      // The sink of Delta is checked as a field of the command.
       source(sink, caller);
     }
   }
@@ -843,8 +898,8 @@ if (delta != null) { table(delta, Right.SELECT, caller); } else if (source insta
     }
   }
 
-void need(Right right, Securable object, Caller caller) {
-demanded++;
+  void need(Right right, Securable object, Caller caller) {
+    demanded++;
     needs.add(new RequiredRight(caller, right, object));
     if (object.kind() == Securable.Kind.TABLE) {
       (right == Right.SELECT ? reads : writes).add(object);

@@ -11,9 +11,12 @@ import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
@@ -25,6 +28,8 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.ServerCall;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refuses plans whose user lacks a right, and records the tables that each operation uses.
@@ -75,22 +80,41 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
-recordAndCheck(needs, grants);
+    recordAndCheck(needs, grants);
     if (Caller.current().retriedAfterServerLoss()
-        && needs.runsCode() && !CallStack.isInTableFormat()
+        && needs.runsCode()
+        && !CallStack.isInTableFormat()
         && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
       throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
     }
     return plan;
   }
 
-/** Records the tables for the history, and refuses the user's own plan if rights are missing. */
-static void recordAndCheck(RequiredRights needs, Grants grants) {
-if (needs.hasTables() && !CallStack.isInTableFormat()) {
-OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
-}
-refuse(needs, grants);
-}
+  /**
+   * Returns a strategy that plans nothing, but checks the subquery of a {@code TIMESTAMP AS OF}.
+   * Spark 4.1 runs it during analysis, and shows it only to the planner.
+   */
+  public static SparkStrategy ofTimeTravel(SparkSession session) {
+    return new SparkStrategy() {
+      @Override
+      public Seq<SparkPlan> apply(LogicalPlan plan) {
+        if (plan instanceof ReturnAnswer
+            && Grants.current().requiresRightsCheck(Caller.current())
+            && CallStack.isInTimeTravel()) {
+          checkAnalyzedPlan(plan, session);
+        }
+        return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
+      }
+    };
+  }
+
+  /** Records the tables for the history, and refuses the user's own plan if rights are missing. */
+  static void recordAndCheck(RequiredRights needs, Grants grants) {
+    if (needs.hasTables() && !CallStack.isInTableFormat()) {
+      OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+    }
+    refuse(needs, grants);
+  }
 
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
@@ -114,14 +138,14 @@ refuse(needs, grants);
 
   /**
    * Refuses the user's own plan if rights are missing. It does nothing for the internal plans that
-   * Spark builds for views, commands, table formats and cache refreshes, because the user's statement is checked
-   * as a whole.
+   * Spark builds for views, commands, table formats and cache refreshes, because the user's
+   * statement is checked as a whole.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
-&& !CallStack.isInTableFormat()
-        && !isInsideView()
-        && !isPartOfCommand()
+        && !CallStack.isInTableFormat()
+        // The subquery of a time travel is gone from the plan that is checked as a whole.
+        && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravel())
         && !RefreshStaleCacheEntries.isRebuilding()) {
       refuse(missing, grants, caller);
     }

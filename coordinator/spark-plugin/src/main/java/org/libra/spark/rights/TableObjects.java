@@ -64,11 +64,17 @@ final class TableObjects {
     return isPath ? name.name() : null;
   }
 
-/** Returns whether Spark's own catalog decides about a name. In its place, Iceberg's catalog can have tables that the metastore does not know. */
-static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
-return catalog.name().equals("spark_catalog") && name.namespace().length == 1
- && (!TableFormats.isOfIceberg(catalog) || metastore.tableExists(new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
-}
+  /**
+   * Returns whether Spark's own catalog decides about a name. In its place, Iceberg's catalog can
+   * have tables that the metastore does not know.
+   */
+  static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
+    return catalog.name().equals("spark_catalog")
+        && name.namespace().length == 1
+        && (!TableFormats.isOfIceberg(catalog)
+            || metastore.tableExists(
+                new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
+  }
 
   /** Iceberg keeps the owner in a property. The metastore only knows the user that runs Spark. */
   static String owner(CatalogTable table) {

@@ -31,10 +31,10 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
   private final SparkSession session;
- private final boolean isAnalyzed;
+  private final boolean isAnalyzed;
 
   public RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) {
-this.isAnalyzed = isAnalyzed;
+    this.isAnalyzed = isAnalyzed;
     this.session = session;
   }
 

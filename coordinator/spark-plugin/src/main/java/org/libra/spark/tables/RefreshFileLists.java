@@ -6,7 +6,6 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import org.libra.spark.compat.TableFormats;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
@@ -26,6 +25,7 @@ import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -82,8 +82,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
-// Delta finds its files in its log, for each statement.
-return TableFormats.isOfDelta(files.location()) ? null : files.location();
+      // Delta finds its files in its log, for each statement.
+      return TableFormats.isOfDelta(files.location()) ? null : files.location();
     }
     // A file source appears as a DataSourceV2Relation if its format is not listed in
     // spark.sql.sources.useV1SourceList.

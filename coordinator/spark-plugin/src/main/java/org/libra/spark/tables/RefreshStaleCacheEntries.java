@@ -10,9 +10,6 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.IntStream;
-import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
-import org.libra.spark.compat.TableFormats;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
@@ -30,12 +27,15 @@ import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.columnar.CachedRDDBuilder;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.compat.TableFormats;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -178,8 +178,9 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
           boolean exists = RefreshFileLists.refresh(node, session);
           fingerprints.add(exists ? String.valueOf(hash(list)) : GONE);
         }
-} else if (node instanceof LogicalRelation table && table.relation() instanceof HadoopFsRelation files) {
-fingerprints.add(TableFormats.deltaVersion(files.location()));
+      } else if (node instanceof LogicalRelation table
+          && table.relation() instanceof HadoopFsRelation files) {
+        fingerprints.add(TableFormats.deltaVersion(files.location()));
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
       }

@@ -6,15 +6,15 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.File;
 import java.io.IOException;
 import java.lang.reflect.Modifier;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
-import java.net.URL;
-import java.net.URLClassLoader;
-import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 
 class CommandRightsTest {
   /**
@@ -23,26 +23,34 @@ class CommandRightsTest {
    */
   @Test
   void everyCommandOfSparkIsInOneList() throws IOException {
-assertEquals(List.of(), unknown(System.getProperty("java.class.path"), "spark-.*", getClass().getClassLoader(), 150));
-}
+    assertEquals(
+        List.of(),
+        unknown(
+            System.getProperty("java.class.path"), "spark-.*", getClass().getClassLoader(), 150));
+  }
 
-/** The variable comes from {@code tests/lake.sh}. Its jars are for Spark 4.1. */
-@Test
-@EnabledIfEnvironmentVariable(named = "LIBRA_TEST_LAKE", matches = ".+")
-void everyCommandOfDeltaAndIcebergIsInOneList() throws IOException {
-String classPath = System.getenv("LIBRA_TEST_LAKE");
-List<URL> jars = new ArrayList<>();
-for (String path : classPath.split(File.pathSeparator)) { jars.add(new File(path).toURI().toURL()); }
-try (URLClassLoader loader = new URLClassLoader(jars.toArray(URL[]::new))) {
-List<String> unknown = unknown(classPath, "(delta|iceberg)-spark.*", loader, 35);
-// Delta runs these inside of other commands. They are never the plan of a statement.
-unknown.removeIf(name -> name.matches("AlterTable.*DeltaCommand|RowTracking.*BackfillCommand|WriteIntoDelta"));
-assertEquals(List.of(), unknown);
-}
-}
+  /** The variable comes from {@code tests/lake.sh}. Its jars are for Spark 4.1. */
+  @Test
+  @EnabledIfEnvironmentVariable(named = "LIBRA_TEST_LAKE", matches = ".+")
+  void everyCommandOfDeltaAndIcebergIsInOneList() throws IOException {
+    String classPath = System.getenv("LIBRA_TEST_LAKE");
+    List<URL> jars = new ArrayList<>();
+    for (String path : classPath.split(File.pathSeparator)) {
+      jars.add(new File(path).toURI().toURL());
+    }
+    try (URLClassLoader loader = new URLClassLoader(jars.toArray(URL[]::new))) {
+      List<String> unknown = unknown(classPath, "(delta|iceberg)-spark.*", loader, 35);
+      // Delta runs these inside of other commands. They are never the plan of a statement.
+      unknown.removeIf(
+          name ->
+              name.matches("AlterTable.*DeltaCommand|RowTracking.*BackfillCommand|WriteIntoDelta"));
+      assertEquals(List.of(), unknown);
+    }
+  }
 
-/** Returns the commands of some jars that are not in exactly one list. */
-private static List<String> unknown(String classPath, String jars, ClassLoader loader, int moreKnownThan) throws IOException {
+  /** Returns the commands of some jars that are not in exactly one list. */
+  private static List<String> unknown(
+      String classPath, String jars, ClassLoader loader, int moreKnownThan) throws IOException {
     List<String> unknown = new ArrayList<>();
     int known = 0;
     for (String path : classPath.split(File.pathSeparator)) {
@@ -64,8 +72,8 @@ private static List<String> unknown(String classPath, String jars, ClassLoader l
         }
       }
     }
-assertTrue(known > moreKnownThan, known + " commands");
-return unknown;
+    assertTrue(known > moreKnownThan, known + " commands");
+    return unknown;
   }
 
   /** The class of a command in this file of a jar; null if it is none. */
