@@ -3,9 +3,20 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use libra_tests::harness::{Lake, Libra, LibraBuilder, run_users, tokens_of_users};
+use libra_tests::harness::{Lake, Libra, LibraBuilder, SparkBuilder, run_users, tokens_of_users};
 
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+
+/// For tables of three rows, generated code costs more than it saves.
+fn quick_spark(lake: &Lake) -> SparkBuilder {
+    // VACUUM would list the files with 10000 tasks.
+    let tasks = "spark.sql.sources.parallelPartitionDiscovery.parallelism";
+    lake.spark()
+        .conf(tasks, "2")
+        .conf("spark.sql.codegen.cache.maxEntries", "2000")
+        .conf("spark.sql.codegen.wholeStage", "false")
+        .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN")
+}
 
 /// Returns the node, and the tokens of the scripts' users.
 async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
@@ -23,9 +34,7 @@ async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
 #[tokio::test]
 async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> {
     let lake = Lake::start().await?;
-    // VACUUM would list the files with 10000 tasks.
-    let tasks = "spark.sql.sources.parallelPartitionDiscovery.parallelism";
-    let spark = lake.spark().conf(tasks, "2").start().await?;
+    let spark = quick_spark(&lake).start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
     let arguments = [tokens.as_str(), "iceberg", "parquet", "delta"];
     run_users("real/lake/rights.py", &node, &arguments).await
@@ -36,8 +45,7 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
     let lake = Lake::start().await?;
     let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
     let catalog = "org.apache.iceberg.spark.SparkSessionCatalog";
-    let spark = lake
-        .spark()
+    let spark = quick_spark(&lake)
         .conf("spark.sql.extensions", extensions)
         .conf("spark.sql.catalog.spark_catalog", catalog)
         .conf("spark.sql.catalog.spark_catalog.type", "hive")
@@ -52,7 +60,7 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
 #[tokio::test]
 async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let lake = Lake::start().await?;
-    let (one, other) = tokio::try_join!(lake.spark().start(), lake.spark().start())?;
+    let (one, other) = tokio::try_join!(quick_spark(&lake).start(), quick_spark(&lake).start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
     for (key, value) in [
         ("spark.driver.extraClassPath", lake.jars.as_str()),

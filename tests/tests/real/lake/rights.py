@@ -362,7 +362,7 @@ def parquet():
         admin(f"CREATE SCHEMA {HOME}_local LOCATION 'file:{folder}'")
         admin(f"GRANT CREATE ON SCHEMA {HOME}_local TO alice")
         yield from kinds("parquet", of_all_formats(f"{HOME}_local.plain", "parquet"))
-    yield strangers_see_no_tables, HOME
+        yield strangers_see_no_tables, f"{HOME}_local"
 
 
 def cases():
