@@ -36,6 +36,7 @@ SETUP = [
     "CREATE TABLE IF NOT EXISTS sales.parts (id INT, day INT) USING parquet PARTITIONED BY (day)",
     "CREATE TABLE IF NOT EXISTS sales.replaced (id INT, price INT) USING parquet",
     "CREATE TABLE IF NOT EXISTS sales.streamed (id INT, price INT) USING parquet",
+    "DROP VIEW IF EXISTS sales.cheap",
     "CREATE VIEW IF NOT EXISTS sales.cheap AS SELECT id FROM sales.orders WHERE price < 5",
     "CREATE FUNCTION IF NOT EXISTS sales.count_orders() RETURNS BIGINT RETURN SELECT count(*) FROM sales.orders",
     "DROP TABLE IF EXISTS sales.made",
@@ -277,10 +278,11 @@ def check(number, kind, bob):
         except Exception as other:
             error = f"another error: {other}"
         finally:
-            for grant in grants:
-                admin(f"REVOKE {grant} FROM bob")
+            # This comes first: Bob owns a view that he has altered, and OWN cannot be revoked from an owner.
             if grants[0].startswith(("CREATE", "OWN")):
                 set_up()
+            for grant in grants:
+                admin(f"REVOKE {grant} FROM bob")
         if error:
             return f"{what}: refused, although granted: {error[:300]}"
     return None

@@ -10,13 +10,14 @@ import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.GrantStatements;
+import org.libra.spark.rights.InlineCurrentUser;
 import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.FindSingleWrites;
 import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
-import org.libra.spark.tables.InlineCurrentUser;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
 import org.libra.spark.tables.PassSaveModeToCommit;
@@ -89,6 +90,8 @@ final class LibraExtensions {
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       extensions.injectPlannerStrategy(session -> RightsCheck.ofTimeTravel((SparkSession) session));
     }
+    extensions.injectHintResolutionRule(session -> new FindSingleWrites.BeforeAnalysis());
+    extensions.injectPlanNormalizationRule(session -> new FindSingleWrites.BeforeExecution());
     shareTables(extensions);
   }
 

@@ -28,7 +28,6 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.tables.InlineCurrentUser;
 import scala.collection.immutable.Map$;
 
 /**
