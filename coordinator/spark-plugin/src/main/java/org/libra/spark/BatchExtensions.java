@@ -6,9 +6,12 @@ import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.launch.BatchListener;
+import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RequiredRights;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -22,7 +25,7 @@ import scala.runtime.BoxedUnit;
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** The setting with the name of the batch's user. */
-  static final String USER = "spark.libra.user";
+  static final String USER = RecordUserInTableFormats.BATCH_USER;
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchExtensions.class);
 
@@ -38,7 +41,9 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
               extensions.injectHintResolutionRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(session -> new UserInThread(user));
               extensions.injectPlanNormalizationRule(
-                  session -> new UsedTables((SparkSession) session));
+                  session -> new UsedTables((SparkSession) session, true));
+              extensions.injectHintResolutionRule(
+                  session -> new UsedTables((SparkSession) session, false));
               LibraExtensions.installForBatch(extensions, context);
               return BoxedUnit.UNIT;
             });
@@ -66,8 +71,10 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
   /** Records the tables that a plan reads and writes, for Libra's query history. */
   private static final class UsedTables extends Rule<LogicalPlan> {
     private final SparkSession session;
+    private final boolean isAnalyzed;
 
-    UsedTables(SparkSession session) {
+    UsedTables(SparkSession session, boolean isAnalyzed) {
+      this.isAnalyzed = isAnalyzed;
       this.session = session;
     }
 
@@ -75,8 +82,14 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     public LogicalPlan apply(LogicalPlan plan) {
       try {
         RequiredRights needs = new RequiredRights(session, Grants.current());
-        needs.add(plan, Caller.current());
-        BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
+        if (isAnalyzed) {
+          needs.add(plan, Caller.current());
+        } else {
+          CheckProcedureRights.addCalls(plan, needs, session);
+        }
+        if (needs.hasTables() && !CallStack.isInTableFormat()) {
+          BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
+        }
       } catch (RuntimeException | LinkageError error) {
         // Only log the error: the list of tables is for the query history, and must not fail the
         // program.

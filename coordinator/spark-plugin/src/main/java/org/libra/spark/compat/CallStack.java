@@ -4,6 +4,7 @@ import java.util.Locale;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.execution.CacheManager;
@@ -24,6 +25,7 @@ public final class CallStack {
   static final Frame EXPLAIN = new Frame(ExplainCommand.class, "run");
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
+  static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** The classes that run statements as a part of something larger. */
@@ -32,6 +34,12 @@ public final class CallStack {
           "[.](scripting|ml|pipelines)[.]|SqlScripting|CommandExec$|Procedure$|Plugin$");
 
   private static final String SPARK_SQL = "org.apache.spark.sql.";
+
+  /** The classes with which Delta analyzes the user's own statement. */
+  private static final Pattern DELTA_ANALYSIS =
+      Pattern.compile(
+          Pattern.quote(TableFormats.DELTA)
+              + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
 
   private CallStack() {}
 
@@ -63,6 +71,11 @@ public final class CallStack {
     return REFRESH_TABLE.isOnStack();
   }
 
+  /** Returns whether the current thread runs the subquery of a {@code TIMESTAMP AS OF}. */
+  public static boolean isInTimeTravel() {
+    return TIME_TRAVEL.isOnStack();
+  }
+
   /** Returns whether the current thread is analyzing the query of a view. */
   public static boolean isInViewResolution() {
     return has(
@@ -91,6 +104,16 @@ public final class CallStack {
               case "run" -> isCommand.test(type);
               default -> false;
             });
+  }
+
+  /** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
+  public static boolean isInTableFormat() {
+    return has(
+        type ->
+            type.startsWith(TableFormats.ICEBERG)
+                || type.equals("io.delta.tables.execution.VacuumTableCommand")
+                || (type.startsWith(TableFormats.DELTA) && !DELTA_ANALYSIS.matcher(type).matches()),
+        (type, method) -> true);
   }
 
   /**

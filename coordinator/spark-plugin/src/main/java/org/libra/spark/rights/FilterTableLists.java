@@ -19,7 +19,9 @@ import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.command.ShowTablesCommand;
 import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -51,6 +53,10 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
     }
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
       return views.copy(filtered(schema), views.pattern(), views.output());
+    }
+    if (plan.nodeName().equals("ShowIcebergViews")
+        && TableFormats.get(plan, "namespace") instanceof ResolvedNamespace schema) {
+      return CaseClass.copy(plan, "namespace", filtered(schema));
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);

@@ -28,7 +28,6 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.tables.InlineCurrentUser;
 import scala.collection.immutable.Map$;
 
 /**
@@ -76,7 +75,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
   }
 
-  private static boolean wouldGainRights() {
+  static boolean wouldGainRights() {
     return Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
   }
 

@@ -26,6 +26,7 @@ import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
@@ -78,11 +79,12 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     return new RefreshFileLists(session, false);
   }
 
-  /** Returns the FileIndex that a plan node reads; null if the node reads no files. */
+  /** Returns the FileIndex that a plan node reads; null if the node lists no files. */
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
-      return files.location();
+      // Delta finds its files in its log, for each statement.
+      return TableFormats.isOfDelta(files.location()) ? null : files.location();
     }
     // A file source appears as a DataSourceV2Relation if its format is not listed in
     // spark.sql.sources.useV1SourceList.

@@ -27,12 +27,15 @@ import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.columnar.CachedRDDBuilder;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.compat.TableFormats;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -64,7 +67,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   private static final Map<LogicalPlan, List<String>> WHEN_CACHED = BoundedMaps.withMaxSize(100);
 
   /** The lock that a thread holds while it replaces cache entries. */
-  private static final Object REBUILD = new Object();
+  static final Object REBUILD = new Object();
 
   /** The fingerprint of a source whose folder or table no longer exists. */
   private static final String GONE = "gone";
@@ -175,6 +178,9 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
           boolean exists = RefreshFileLists.refresh(node, session);
           fingerprints.add(exists ? String.valueOf(hash(list)) : GONE);
         }
+      } else if (node instanceof LogicalRelation table
+          && table.relation() instanceof HadoopFsRelation files) {
+        fingerprints.add(TableFormats.deltaVersion(files.location()));
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
       }

@@ -1,4 +1,4 @@
-package org.libra.spark.tables;
+package org.libra.spark.rights;
 
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
