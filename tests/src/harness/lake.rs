@@ -29,6 +29,7 @@ const FORMAT_SETTINGS: &str = "
     spark.sql.catalog.ice.io-impl=org.apache.iceberg.hadoop.HadoopFileIO
     spark.hadoop.fs.s3.impl=org.apache.hadoop.fs.s3a.S3AFileSystem
     spark.databricks.delta.snapshotPartitions=1
+    spark.sql.codegen.cache.maxEntries=2000
     spark.sql.shuffle.partitions=2";
 
 /// `MinIO` with the empty buckets `lake` and `team`, and `SeaweedFS` with a REST catalog for Iceberg and its bucket.

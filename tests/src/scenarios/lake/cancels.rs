@@ -59,6 +59,10 @@ pub(super) async fn run(
             // Half of the stops come before the commit's request, and half with it or after it.
             let mut is_counting = (turn + turn / 6) % 2 == 0;
             let mut left = dice.below(if is_counting { commit } else { all - commit });
+            if is_counting {
+                // The last requests before it belong to the commit already.
+                left = left.min(dice.below(commit));
+            }
             let held = proxy.hold(move |request| {
                 is_counting |= publishes(request, format);
                 left = left.wrapping_sub(is_counting.into());

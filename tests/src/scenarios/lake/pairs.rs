@@ -47,7 +47,7 @@ pub(super) async fn run(
     let api = site.cluster.any()?;
     api.send(api.request(Method::PUT, "files/writer.py").body(PROGRAM))
         .await?
-        .expect(&[201])?;
+        .expect(&[200])?;
     let batch = json!({"file": "libra:writer.py", "args": [folder.path()]});
     api.send(api.request(Method::POST, "batches").json(&batch))
         .await?

@@ -9,16 +9,16 @@ use super::site::{Site, User, Write, admin};
 use crate::harness::Libra;
 use crate::report::Report;
 
-/// Statements on a table, and how many requests they may cost for 100 of plain Spark. `None` = only reported.
-const COUNTED: [(&str, Option<usize>); 6] = [
-    ("INSERT INTO {} VALUES (1, 1)", Some(120)),
-    ("INSERT OVERWRITE {} VALUES (1, 1)", Some(120)),
-    ("SELECT * FROM {} -- after a write", Some(100)),
-    ("SELECT * FROM {}", Some(100)),
-    ("INSERT INTO {}_days PARTITION (id = 1) VALUES (1)", None),
+/// Statements on a table, and how many requests they may cost for 100 of plain Spark.
+const COUNTED: [(&str, usize); 6] = [
+    ("INSERT INTO {} VALUES (1, 1)", 120),
+    ("INSERT OVERWRITE {} VALUES (1, 1)", 120),
+    ("SELECT * FROM {} -- after a write", 100),
+    ("SELECT * FROM {}", 100),
+    ("INSERT INTO {}_days PARTITION (id = 1) VALUES (1)", 120),
     (
         "INSERT OVERWRITE {}_days PARTITION (id = 1) VALUES (1)",
-        None,
+        120,
     ),
 ];
 
@@ -34,7 +34,7 @@ pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
             "{sql}: {ours} requests, {} % of plain Spark's {plain}",
             100 * ours / plain.max(1)
         );
-        if limit.is_some_and(|limit| 100 * ours > limit * plain) {
+        if 100 * ours > limit * plain {
             report.note(format!("{found:#?}, and plain Spark: {wanted:#?}"));
             report.broken(&line);
         }
@@ -42,14 +42,15 @@ pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
     }
     nothing_outside_of_a_table_is_touched(site, ann, ben, report).await?;
 
-    ann.run("CREATE TABLE root (marker BIGINT, id BIGINT) USING csv LOCATION 's3a://team/'")
-        .await?;
+    // Plain Spark cannot overwrite the root itself.
+    ann.run("CREATE TABLE root (marker BIGINT, id BIGINT, p INT) USING csv PARTITIONED BY (p) LOCATION 's3a://team/'").await?;
     for (marker, write, markers) in [
         (1, Write::Insert, &[1][..]),
         (2, Write::Overwrite, &[2]),
         (3, Write::Insert, &[2, 3]),
     ] {
-        ann.run(&write.sql("root", marker)).await?;
+        ann.run(&write.sql("root PARTITION (p = 1)", marker))
+            .await?;
         ben.check("root", markers, "a table at a bucket's root", report)
             .await?;
     }

@@ -13,7 +13,6 @@ fn quick_spark(lake: &Lake) -> SparkBuilder {
     let tasks = "spark.sql.sources.parallelPartitionDiscovery.parallelism";
     lake.spark()
         .conf(tasks, "2")
-        .conf("spark.sql.codegen.cache.maxEntries", "2000")
         .conf("spark.sql.codegen.wholeStage", "false")
         .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN")
 }

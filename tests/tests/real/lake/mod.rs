@@ -2,3 +2,4 @@
 
 mod dev;
 mod formats;
+mod scenarios;

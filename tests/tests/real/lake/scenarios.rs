@@ -4,13 +4,18 @@ use anyhow::Result;
 use libra_tests::scenarios::run;
 
 async fn passes(line: &str) -> Result<()> {
-    let report = run(&format!("{line} --short --seed {}", crate::compare::seed()?)).await?;
+    let report = run(&format!(
+        "{line} --short --seed {}",
+        crate::compare::seed()?
+    ))
+    .await?;
     println!("{report}");
     report.passed()
 }
 
 #[tokio::test]
-async fn real_writes_cost_few_requests_stay_in_their_table_and_are_safe_with_the_magic_committer() -> Result<()> {
+async fn real_writes_cost_few_requests_stay_in_their_table_and_are_safe_with_the_magic_committer()
+-> Result<()> {
     passes("lake --only requests,committers").await
 }
 
@@ -30,6 +35,7 @@ async fn real_no_table_has_the_rows_of_two_overwrites() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_random_statements_on_an_object_store_are_no_worse_than_on_plain_spark() -> Result<()> {
+async fn real_random_statements_on_an_object_store_are_no_worse_than_on_plain_spark() -> Result<()>
+{
     passes("compare --lake").await
 }

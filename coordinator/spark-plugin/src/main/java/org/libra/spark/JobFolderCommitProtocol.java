@@ -107,7 +107,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    * only noted here, and deleted at the commit.
    */
   @Override
-  public boolean deleteWithJob(FileSystem fs, Path path, boolean recursive) {
+  public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {
+    // Below a bucket's root, Spark's path lacks its file system.
+    Path path = fs.makeQualified(given);
     // For a symbolic link, keep Spark's behaviour: delete the link now, and leave its target alone.
     boolean isLink =
         "file".equals(fs.getUri().getScheme())
@@ -179,10 +181,13 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   public void commitJob(JobContext job, Seq<TaskCommitMessage> tasks) {
     Configuration conf = job.getConfiguration();
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
-    boolean isExclusive = mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
+    boolean isExclusive =
+        mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
     // Other committers may delete _temporary, and the lock's files with it.
     Supplier<Path> lockFolder =
-        folder == null || hasCloudCommitter ? null : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
+        folder == null || hasCloudCommitter
+            ? null
+            : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
     try (ClusterLock taken =
         ClusterLock.take(
             Folders.registryName(files(job).makeQualified(new Path(table))),
@@ -264,9 +269,6 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private void clear(Path folder, JobContext job) throws IOException {
     FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
     JobFolder.deleteCommittedFiles(fs, folder, new Path(table));
-    if (!folder.equals(new Path(table))) {
-      Folders.removeIfEmpty(fs, folder);
-    }
   }
 
   /**

@@ -1,14 +1,14 @@
 package org.libra.spark.calls;
 
-import java.util.Arrays;
-import org.libra.spark.grants.Grants;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
@@ -60,10 +60,18 @@ final class Promises {
   }
 
   private static PromiseReport checkKeys(SparkConf conf) {
-    boolean hasKey = System.getenv("AWS_SECRET_ACCESS_KEY") != null
-        || Arrays.stream(conf.getAll()).anyMatch(it -> it._1().matches(".*(secret[.]key|secret-access-key|account[.]key.*)"));
+    boolean hasKey =
+        System.getenv("AWS_SECRET_ACCESS_KEY") != null
+            || Arrays.stream(conf.getAll())
+                .anyMatch(
+                    it -> it._1().matches(".*(secret[.]key|secret-access-key|account[.]key.*)"));
     return hasKey
-        ? new PromiseReport(RIGHTS, "off", "a key of the object store is in Spark's settings or environment, which its sessions share", "give Spark a role, or a credentials file (deploy/docs/production.md)")
+        ? new PromiseReport(
+            RIGHTS,
+            "off",
+            "a key of the object store is in Spark's settings or environment, which its sessions"
+                + " share",
+            "give Spark a role, or a credentials file (deploy/docs/production.md)")
         : new PromiseReport(RIGHTS, "holds", "", "");
   }
 

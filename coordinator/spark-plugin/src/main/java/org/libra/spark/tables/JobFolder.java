@@ -1,6 +1,7 @@
 package org.libra.spark.tables;
 
 import java.io.IOException;
+import java.util.Arrays;
 import java.util.HashSet;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
@@ -133,13 +134,20 @@ public final class JobFolder {
   }
 
   /**
-   * Deletes the files of a table or partition, except those of unfinished jobs.
+   * Deletes the files of a table or partition, except those of unfinished jobs. A partition without
+   * such jobs goes with its folder.
    *
    * @param table the table's root folder. If it lies inside {@code folder}, it is emptied but kept
    */
   public static void deleteCommittedFiles(FileSystem fs, Path folder, Path table)
       throws IOException {
-    for (FileStatus entry : Folders.list(fs, folder)) {
+    FileStatus[] entries = Folders.list(fs, folder);
+    if (!Folders.contains(folder, table)
+        && Arrays.stream(entries).noneMatch(JobFolder::isUnfinished)) {
+      fs.delete(folder, true);
+      return;
+    }
+    for (FileStatus entry : entries) {
       if (Folders.contains(entry.getPath(), table)) {
         deleteCommittedFiles(fs, entry.getPath(), table);
       } else if (!isUnfinished(entry)) {

@@ -57,7 +57,8 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
 
   /** Returns the folder that an overwrite replaces: that of its static partitions, or the table. */
   public static Path replacedFolder(Path table, Configuration job) {
-    return table.suffix(Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), ""));
+    String partitions = Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), "");
+    return partitions.isEmpty() ? table : Folders.child(table, partitions.substring(1));
   }
 
   @Override

@@ -21,7 +21,15 @@ class RegistryClientTest {
   private final RegistryClient client = new RegistryClient("r");
 
   private static Answer answer(Report report, QueuedLock... locks) {
-    return new Answer("r", report.process(), report.sequence(), List.of(locks), Map.of(), 0, List.of(), List.of());
+    return new Answer(
+        "r",
+        report.process(),
+        report.sequence(),
+        List.of(locks),
+        Map.of(),
+        0,
+        List.of(),
+        List.of());
   }
 
   private static Answer versions(Map<String, Long> versions, long floor, String... changing) {
@@ -33,11 +41,13 @@ class RegistryClientTest {
     RegistryClient.Lock lock = client.request("t", true);
     Report report = client.exchange(null);
     Answer grant = answer(report, new QueuedLock(report.locks().get(0).id(), 7, List.of()));
-    FutureTask<Void> writer = new FutureTask<>(() -> {
-      lock.awaitGrant();
-      lock.beginPublishing();
-      return null;
-    });
+    FutureTask<Void> writer =
+        new FutureTask<>(
+            () -> {
+              lock.awaitGrant();
+              lock.beginPublishing();
+              return null;
+            });
     new Thread(writer).start();
     while (!report.locks().get(0).isPublishing()) {
       report = client.exchange(grant);
@@ -45,7 +55,9 @@ class RegistryClientTest {
     assertEquals(7, report.locks().get(0).ticket());
     client.exchange(grant);
     client.exchange(answer(report));
-    assertEquals(IOException.class, assertThrows(ExecutionException.class, writer::get).getCause().getClass());
+    assertEquals(
+        IOException.class,
+        assertThrows(ExecutionException.class, writer::get).getCause().getClass());
   }
 
   @Test
@@ -65,7 +77,8 @@ class RegistryClientTest {
   @Test
   void aChangeCountsForTheFoldersAboveAndBelow() {
     FolderVersions folders = new FolderVersions("r");
-    folders.update(versions(Map.of("s3a://b/t/day=1/", 5L, "s3a://b/db/", 6L), 2, "s3a://b/u/day=1/"));
+    folders.update(
+        versions(Map.of("s3a://b/t/day=1/", 5L, "s3a://b/db/", 6L), 2, "s3a://b/u/day=1/"));
     assertEquals(5, folders.of("s3a://b/t/").number());
     assertEquals(6, folders.of("s3a://b/db/t/").number());
     assertEquals(2, folders.of("s3a://b/t2/").number());
