@@ -136,7 +136,6 @@ final class LibraExtensions {
     TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configure(context.conf());
-    RefreshCachedSnapshots.configure(context.conf());
   }
 
   /**

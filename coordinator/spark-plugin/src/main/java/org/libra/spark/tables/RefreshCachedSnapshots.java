@@ -5,7 +5,6 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
-import org.apache.spark.SparkConf;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -19,7 +18,6 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.PrivateMembers;
-import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -36,16 +34,6 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
   public RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) {
     this.isAnalyzed = isAnalyzed;
     this.session = session;
-  }
-
-  /** Turns off the cache in which Iceberg's catalogs keep the tables of each session. */
-  public static void configure(SparkConf conf) {
-    String catalogs = "spark.sql.catalog.";
-    for (Tuple2<String, String> it : conf.getAllWithPrefix(catalogs)) {
-      if (!it._1().contains(".") && it._2().startsWith("org.apache.iceberg.")) {
-        conf.setIfMissing(catalogs + it._1() + ".cache-enabled", "false");
-      }
-    }
   }
 
   @Override
