@@ -56,7 +56,7 @@ const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
 const TASKS_KEY: &str = "libra.tasks";
 const LOCKS_KEY: &str = "libra.locks";
 const PROMISES_KEY: &str = "libra.promises";
-/// The id of an operation follows.
+/// The ids of a Spark session and of its operation follow, with a slash between them.
 const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
 
 /// The features of a plug-in that knows the keys with these names.
@@ -242,8 +242,12 @@ impl Client {
 
     /// What the plug-in knows about an operation that was interrupted; `None` if nothing. Without an answer the
     /// operation may have committed.
-    pub(crate) async fn stopped_write(&self, operation_id: &str) -> Option<StoppedWrite> {
-        let key = format!("{STOPPED_WRITE_KEY}{operation_id}");
+    pub(crate) async fn stopped_write(
+        &self,
+        session_id: &str,
+        operation_id: &str,
+    ) -> Option<StoppedWrite> {
+        let key = format!("{STOPPED_WRITE_KEY}{session_id}/{operation_id}");
         match self.ask_if_supported(STOPPED_WRITE_FEATURE, key).await {
             Ok(write) => write.flatten(),
             Err(_) => Some(StoppedWrite {

@@ -135,7 +135,9 @@ impl SparkSession {
 
     /// What the plug-in knows about a write that was interrupted; `None` if nothing.
     pub(crate) async fn stopped_write(&self, operation_id: &str) -> Option<StoppedWrite> {
-        self.client.stopped_write(operation_id).await
+        self.client
+            .stopped_write(&self.session_id(), operation_id)
+            .await
     }
 
     /// How the jobs of an ended operation have ended. `None` if Spark's web UI does not answer.

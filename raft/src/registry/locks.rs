@@ -5,6 +5,10 @@ use libra_proto::types::{BatchId, LockAnswer, LockReport, QueuedLock};
 
 use super::state::Registry;
 
+/// Libra gives an application up after a minute of silence, although its driver may still run. If the application is
+/// removed sooner than this, somebody has seen its end.
+const PROVEN_END_WITHIN_MS: u64 = 50_000;
+
 impl Registry {
     /// Tells this registry from those of other clusters. `None` until all nodes know locks.
     pub fn registry_id(&self) -> Option<&str> {
@@ -75,10 +79,12 @@ impl Registry {
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
     pub fn is_gone(&self, owner: &LockOwner) -> bool {
         if !owner.application_id.is_empty() {
-            return !self
+            let is_removed = !self
                 .records
                 .applications
                 .contains_key(&owner.application_id);
+            let silence_ms = self.clock_ms().saturating_sub(owner.heard_at_ms);
+            return is_removed && (owner.locks.is_empty() || silence_ms < PROVEN_END_WITHIN_MS);
         }
         let Ok(batch) = owner.server.parse::<BatchId>() else {
             return owner.locks.is_empty() && self.endpoint(&owner.server).is_none();

@@ -8,6 +8,9 @@ use tokio::time::Instant;
 
 use crate::{BackgroundService, Caller, Service, ServiceError};
 
+/// The registry keeps the names of changed folders for a long time.
+const MAX_FOLDER_BYTES: usize = 512;
+
 impl Service {
     /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
     /// `owner` says which process has sent it.
@@ -27,7 +30,7 @@ impl Service {
         if has_news {
             let owner = Some(LockOwner {
                 sequence: report.sequence,
-                locks: report.locks.clone(),
+                locks: report.locks.iter().map(with_short_folders).collect(),
                 ..owner
             });
             self.propose(caller, command::Kind::SyncLocks(SyncLocks { owner }))
@@ -117,6 +120,19 @@ impl BackgroundService {
         }
         Ok(())
     }
+}
+
+/// Replaces each changed folder with a long name by one above it. The new version of that folder covers it.
+fn with_short_folders(lock: &Lock) -> Lock {
+    let mut lock = lock.clone();
+    for folder in &mut lock.changes {
+        let slash = folder
+            .bytes()
+            .take(MAX_FOLDER_BYTES)
+            .rposition(|it| it == b'/');
+        folder.truncate(slash.map_or(0, |it| it + 1));
+    }
+    lock
 }
 
 fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {

@@ -159,3 +159,18 @@ fn a_forgotten_folder_never_gets_an_earlier_version() {
         assert!(*after.versions.get(folder).unwrap_or(&after.version_floor) >= version);
     }
 }
+
+#[test]
+fn an_application_that_was_only_given_up_keeps_its_lock() {
+    let mut bench = bench();
+    let owner = LockOwner {
+        application_id: "removed".to_owned(),
+        locks: vec![publishing()],
+        heard_at_ms: bench.now,
+        ..LockOwner::default()
+    };
+    assert!(bench.registry.is_gone(&owner));
+    bench.now += 60_000;
+    bench.done(sync("other", 1, []));
+    assert!(!bench.registry.is_gone(&owner));
+}

@@ -93,8 +93,18 @@ def data_files(files):
     return [name for name in files if not name.endswith("/")]
 
 
+def has_only_more_rows(libra, plain, before):
+    """Whether plain Spark has deleted files and written at most one, which it does for no rows; and Libra has written more bytes."""
+    libra, plain, before = ([it for it in files if "/part-" in it] for files in (libra, plain, before))
+    ours, theirs = (sum(int(it.split()[-1]) for it in files) for files in (libra, plain))
+    return bool({*before} - {*plain}) and len({*plain} - {*before}) <= 1 and ours > theirs
+
+
 def known_difference(step, plain, libra, files_before):
     is_missed = isinstance(plain.outcome, Failure) and plain.outcome.condition == "FAILED_READ_FILE.FILE_NOT_EXIST"
+    # Plain Spark lists the partitions of a table only after it has deleted them, and then finds no rows.
+    reads_table = "ORDER BY id LIMIT" in step.code and not isinstance(plain.outcome, Failure)
+    is_missed |= reads_table and has_only_more_rows(libra.files, plain.files, files_before)
     if is_missed and "overwrite" in step.code.lower() and not isinstance(libra.outcome, Failure):
         return "An overwrite can read the files that it replaces"
     if not isinstance(libra.outcome, Failure) or data_files(libra.files) != data_files(files_before):

@@ -509,6 +509,13 @@ def a_view_of_a_folder_with_other_partition_columns_fails(it):
 
 
 @case("as_in_plain_spark")
+def the_values_of_partitions_can_end_with_a_slash(it):
+    it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT, a STRING, b STRING) USING parquet PARTITIONED BY (a, b)")
+    it.ana.sql(f"INSERT OVERWRITE {it.table} PARTITION (a = 'x/', b = 'y/') VALUES (1)")
+    equal(ids(it.ana, it.table), [1], "the rows")
+
+
+@case("as_in_plain_spark")
 def a_folder_can_have_a_colon_in_its_name(it):
     it.ana.range(2).write.parquet(f"{it.folder}/10:00/rows")
     equal(ids(it.ana, by_path(f"{it.folder}/10:00/rows")), [0, 1], "the rows")

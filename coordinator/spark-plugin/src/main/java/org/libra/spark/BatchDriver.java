@@ -26,7 +26,7 @@ import org.libra.spark.launch.BatchProgram;
 import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.launch.BatchWatchdog;
 import org.libra.spark.launch.CoordinatorClient;
-import org.libra.spark.launch.FailureLines;
+import org.libra.spark.launch.ExceptionExtractor;
 import org.libra.spark.protocol.BatchMessages.FileToDownload;
 import org.libra.spark.protocol.BatchMessages.Report;
 import org.libra.spark.protocol.BatchMessages.Response;
@@ -309,7 +309,8 @@ public final class BatchDriver {
           List.of("its process has vanished. Look at what it has written before you run it again"));
     }
     return new Outcome(
-        exitCode, exitCode == 0 ? null : FailureLines.extractFrom(log.lastLines(MAX_LAST_BYTES)));
+        exitCode,
+        exitCode == 0 ? null : ExceptionExtractor.extractFrom(log.lastLines(MAX_LAST_BYTES)));
   }
 
   /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */

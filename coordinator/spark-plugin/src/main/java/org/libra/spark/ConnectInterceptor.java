@@ -20,7 +20,7 @@ import org.libra.spark.locks.LockPlace;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
-import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
+import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.TableSettings;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -133,8 +133,8 @@ final class ConnectInterceptor implements ServerInterceptor {
     String user = headers.get(USER);
     Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
-    IgnoreDefaultCommitProtocol.WarningServerCall<Q, A> notingCall =
-        new IgnoreDefaultCommitProtocol.WarningServerCall<>(call);
+    IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private String operation;
       private String session;
@@ -214,7 +214,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   /** Cancels what an interrupt names. Returns whether Spark may also interrupt threads. */
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
-      return CancellableWrite.cancel(request.getOperationId(), onlyJobs);
+      return CancellableWrite.cancel(request.getSessionId(), request.getOperationId(), onlyJobs);
     }
     // A client names a tag, or all its operations. Libra also interrupts each of them by its id.
     return !isFromLibra || !CancellableWrite.runsIn(request.getSessionId());
@@ -222,9 +222,10 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   /** Returns where a request takes its locks; null for files only. */
   private static String lockPlace(Metadata headers) {
-    boolean isDirect = !headers.containsKey(LOCKS) && !headers.containsKey(USER);
     boolean sharesTables = TableSettings.sharesCatalog() || TableSettings.keepsFileLists();
-    return isDirect && sharesTables ? LockPlace.forDirectClient() : headers.get(LOCKS);
+    return sharesTables && !headers.containsKey(LOCKS)
+        ? LockPlace.LAST_CLUSTER
+        : headers.get(LOCKS);
   }
 
   /** Sets the user of this thread. Null means the user that runs Spark. */

@@ -185,7 +185,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
     // Other committers may delete _temporary, and the lock's files with it.
     Supplier<Path> lockFolder =
-        folder == null || hasCloudCommitter
+        folder == null || TableSettings.usesCloudCommitters()
             ? null
             : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
     try (ClusterLock taken =

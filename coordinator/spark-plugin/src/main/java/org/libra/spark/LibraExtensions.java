@@ -4,7 +4,10 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.formats.DeltaCommits;
+import org.libra.spark.formats.IcebergCommits;
 import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckTableFormatRights;
@@ -17,7 +20,7 @@ import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.FindSingleWrites;
-import org.libra.spark.tables.IgnoreDefaultCommitProtocol;
+import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
 import org.libra.spark.tables.PassSaveModeToCommit;
@@ -134,6 +137,7 @@ final class LibraExtensions {
 
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
+    DeltaLogStore.install(context.conf(), DeltaCommits::beforeWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configure(context.conf());
   }
@@ -143,6 +147,7 @@ final class LibraExtensions {
    * and rows.
    */
   private static void shareTables(SparkSessionExtensions extensions) {
+    extensions.injectPlannerStrategy(session -> new IcebergCommits());
     extensions.injectPlanNormalizationRule(
         session -> new RecordUserInTableFormats((SparkSession) session));
     extensions.injectPlanNormalizationRule(
@@ -152,7 +157,7 @@ final class LibraExtensions {
     extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new PassSaveModeToCommit((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new IgnoreDefaultCommitProtocol());
+    extensions.injectPlanNormalizationRule(session -> new IgnoreCommitProtocolSetting());
     extensions.injectHintResolutionRule(
         session -> new InvalidateCatalogFunctions((SparkSession) session));
     extensions.injectHintResolutionRule(

@@ -140,7 +140,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
           SessionStates.restoreAndTrack(Json.read(value, SessionMessages.RestoreRequest.class));
       case Protocol.LOCKS_KEY -> {
         LockMessages.Answer answer = Json.read(value, LockMessages.Answer.class);
-        yield Json.write(LockPlace.registryWithId(answer.registryId()).exchange(answer));
+        yield Json.write(LockPlace.registryWithId(answer.registryId()).awaitNextReport(answer));
       }
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));

@@ -139,6 +139,15 @@ final class Promises {
             "remove " + key + ".cache-enabled",
             FRESH);
       }
+      if (conf.get(key + ".type", "").equalsIgnoreCase("rest")) {
+        add(
+            "limited",
+            "the plug-in locks the commits of Iceberg's writes, but DDL, procedures, streams and a"
+                + " DELETE of whole files rely on the REST catalog "
+                + setting._1(),
+            "nothing, if that catalog commits atomically; that of SeaweedFS 4.18 does not",
+            WRITERS);
+      }
       if (conf.get(key + ".type", "").equalsIgnoreCase("hadoop")
           && !conf.get(key + ".warehouse", "").startsWith("hdfs:")
           && !conf.contains(key + ".lock-impl")) {

@@ -24,7 +24,10 @@ public final class CancellableWrite {
     PLANNING,
     /** It runs, and will call {@link #beginCommit} before it changes anything. */
     ASKS_BEFORE_COMMIT,
-    /** It runs, and commits once after its last job, without asking. Iceberg does so. */
+    /**
+     * It runs, and commits once after its last job, but may not ask. Iceberg does not ask if it
+     * only deletes whole files.
+     */
     COMMITS_AFTER_JOBS,
     /** It runs, and the coordinator judges it by its text. */
     OTHER,
@@ -39,6 +42,10 @@ public final class CancellableWrite {
    */
   private static final long HANGS_AFTER_NANOS = TimeUnit.SECONDS.toNanos(60);
 
+  /**
+   * The writes by {@code SESSION/OPERATION}. A client can name any operation id, but only its own
+   * session.
+   */
   private static final Map<String, CancellableWrite> ALL = BoundedMaps.withMaxSize(100_000);
 
   private final WeakReference<Thread> thread = new WeakReference<>(Thread.currentThread());
@@ -52,12 +59,18 @@ public final class CancellableWrite {
 
   /** Notes that the operation of this thread is a single write. */
   public static CancellableWrite register() {
-    return ALL.computeIfAbsent(DriverContext.requestId(), id -> new CancellableWrite());
+    return ALL.computeIfAbsent(currentKey(), id -> new CancellableWrite());
   }
 
   /** Returns the write of this thread's operation; null if it is no single write. */
   public static CancellableWrite current() {
-    return ALL.get(DriverContext.requestId());
+    return ALL.get(currentKey());
+  }
+
+  private static String currentKey() {
+    return DriverContext.localProperty(DriverContext.SESSION_PROPERTY)
+        + "/"
+        + DriverContext.requestId();
   }
 
   /**
@@ -70,9 +83,22 @@ public final class CancellableWrite {
     }
   }
 
-  /** Call this just before a write becomes visible. It throws if the statement was cancelled. */
-  public static void beginCommit() {
-    enterIfRegistered(Phase.COMMITTING);
+  /**
+   * Call this just before a write becomes visible. It throws if the statement was cancelled.
+   *
+   * @return what makes the write cancellable again, if this attempt has certainly changed nothing
+   */
+  public static Runnable beginCommit() {
+    CancellableWrite write = current();
+    if (write == null) {
+      return () -> {};
+    }
+    Phase before = write.enter(Phase.COMMITTING);
+    return () -> {
+      synchronized (write) {
+        write.phase = before;
+      }
+    };
   }
 
   /**
@@ -80,23 +106,22 @@ public final class CancellableWrite {
    * cancelled.
    */
   public static void beginEarlyChange() {
-    enterIfRegistered(Phase.UNKNOWN);
-  }
-
-  private static void enterIfRegistered(Phase next) {
     CancellableWrite write = current();
     if (write != null) {
-      write.enter(next);
+      write.enter(Phase.UNKNOWN);
     }
   }
 
-  private synchronized void enter(Phase next) {
+  /** Returns the phase before. */
+  private synchronized Phase enter(Phase next) {
+    Phase before = phase;
     if (phase != Phase.COMMITTING) {
       if (cancelledAt != null) {
         throw LockWaits.failAsCancelled();
       }
       phase = next;
     }
+    return before;
   }
 
   /**
@@ -105,8 +130,8 @@ public final class CancellableWrite {
    * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
    * @return whether Spark may also interrupt the operation's thread
    */
-  public static boolean cancel(String operation, boolean onlyJobs) {
-    CancellableWrite write = ALL.get(operation);
+  public static boolean cancel(String session, String operation, boolean onlyJobs) {
+    CancellableWrite write = ALL.get(session + "/" + operation);
     if (write != null && !write.markCancelled()) {
       return !write.isEnding();
     }
@@ -153,8 +178,8 @@ public final class CancellableWrite {
   }
 
   /** Says how far an interrupted operation had come; null if this class cannot tell. */
-  public static StoppedWrite report(String operation) {
-    CancellableWrite write = ALL.get(operation);
+  public static StoppedWrite report(String sessionAndOperation) {
+    CancellableWrite write = ALL.get(sessionAndOperation);
     if (write == null) {
       return null;
     }

@@ -15,17 +15,17 @@ public final class LockWaits {
   private LockWaits() {}
 
   /** An action that blocks until it has a lock. */
-  public interface Wait {
+  public interface BlockingAction {
     void run() throws IOException, InterruptedException;
   }
 
   /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
-  public static void await(Wait wait) throws IOException {
+  public static void await(BlockingAction action) throws IOException {
     Thread thread = Thread.currentThread();
     WAITING.put(thread, DriverContext.operationId());
     Exception failure = null;
     try {
-      wait.run();
+      action.run();
     } catch (Exception error) {
       failure = error;
     }

@@ -2,6 +2,7 @@ package org.libra.spark.common;
 
 import org.apache.spark.QueryContext;
 import org.apache.spark.SparkException;
+import org.apache.spark.SparkThrowable;
 import org.apache.spark.package$;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -35,7 +36,27 @@ public final class Errors {
     }
   }
 
+  private static final class Unchecked extends RuntimeException implements SparkThrowable {
+    private static final long serialVersionUID = 1;
+    private final String condition;
+
+    Unchecked(SparkException error) {
+      super(error.getMessage());
+      condition = error.getCondition();
+    }
+
+    @Override
+    public String getCondition() {
+      return condition;
+    }
+  }
+
   private Errors() {}
+
+  /** Returns an unchecked exception with the same message and error class. */
+  public static RuntimeException asUnchecked(SparkException error) {
+    return new Unchecked(error);
+  }
 
   /**
    * Throws a SparkException with the given error class. The method never returns; its return type

@@ -4,6 +4,7 @@ import java.lang.invoke.MethodHandles;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
@@ -30,8 +31,8 @@ public final class DeltaLogStore {
   private static final String OWN_CLASS = PACKAGE + "storage.LibraLogStore";
 
   /**
-   * Without the prefix {@code spark.} this setting stays in the driver. Executors only read the
-   * log.
+   * The setting that names Delta's log store. Without the prefix {@code spark.} it stays in the
+   * driver. Executors only read the log.
    */
   private static final String SETTING = "delta.logStore.class";
 
@@ -47,6 +48,7 @@ public final class DeltaLogStore {
       """
       package org.apache.spark.sql.delta.storage;
 
+      import java.util.function.Consumer;
       import org.apache.hadoop.conf.Configuration;
       import org.apache.hadoop.fs.Path;
       import scala.collection.Iterator;
@@ -59,11 +61,14 @@ public final class DeltaLogStore {
         }
 
         public void write(Path file, Iterator lines, boolean overwrite, Configuration conf) {
-          Runnable after = (Runnable) around.apply(file);
+          Consumer after = (Consumer) around.apply(file);
+          Exception failure = null;
           try {
             super.write(file, lines, overwrite, conf);
+          } catch (Exception error) {
+            failure = error;
           } finally {
-            after.run();
+            after.accept(failure);
           }
         }
       }
@@ -79,9 +84,11 @@ public final class DeltaLogStore {
    * Makes Delta use the subclass. Does nothing without Delta, or if the operator has chosen another
    * log store.
    *
-   * @param around runs before a file of the log is written, and returns what runs afterwards
+   * @param around runs before a file of the log is written, and returns what runs afterwards. That
+   *     gets the write's error or null, and must throw the error
    */
-  public static synchronized void install(SparkConf conf, Function<Path, Runnable> around) {
+  public static synchronized void install(
+      SparkConf conf, Function<Path, Consumer<Exception>> around) {
     try {
       Class<?> parent = Class.forName(DEFAULT_CLASS, false, Utils.getContextOrSparkClassLoader());
       List<Tuple2<String, String>> chosen =

@@ -57,7 +57,7 @@ public final class BatchLocks {
     boolean isCutOff = false;
     while (true) {
       try {
-        Report report = registry.exchange(answer);
+        Report report = registry.awaitNextReport(answer);
         if (registry.isIdle()) {
           continue;
         }

@@ -29,8 +29,8 @@ import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 import org.libra.spark.launch.BatchProgram.Clock;
-import org.libra.spark.protocol.DriverResponse;
 import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.ResponseToDriver;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -89,7 +89,7 @@ public final class CoordinatorClient {
   /**
    * Sends a report. Returns the answer of the first coordinator that gives one; null if none does.
    */
-  public <T extends DriverResponse> T post(String path, Object report, Class<T> answerType) {
+  public <T extends ResponseToDriver> T post(String path, Object report, Class<T> answerType) {
     for (String coordinator : addresses) {
       try {
         HttpRequest request =

@@ -1,5 +1,6 @@
 package org.libra.spark.locks;
 
+import java.util.Comparator;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import org.libra.spark.common.DriverContext;
@@ -16,9 +17,18 @@ public record LockPlace(RegistryClient registry, boolean hasFiles) {
    */
   public static final String PROPERTY = "libra.locks";
 
+  /**
+   * The place of a request that names none, because it comes from an older coordinator or directly
+   * from a client: files, and the registry that has last called this server.
+   */
+  public static final String LAST_CLUSTER = "last";
+
   private static final String FILES = "files:";
 
-  /** Several clusters can use one Spark server, for example after a restore. */
+  /**
+   * The client for each registry id. Several clusters can use one Spark server, for example after a
+   * restore.
+   */
   private static final Map<String, RegistryClient> REGISTRIES = new ConcurrentHashMap<>();
 
   private static volatile String ofBatch;
@@ -26,6 +36,13 @@ public record LockPlace(RegistryClient registry, boolean hasFiles) {
   /** Returns the place for the current thread. */
   public static LockPlace current() {
     String place = ofBatch != null ? ofBatch : DriverContext.localProperty(PROPERTY);
+    if (LAST_CLUSTER.equals(place)) {
+      return new LockPlace(
+          REGISTRIES.values().stream()
+              .min(Comparator.comparingLong(RegistryClient::nanosSinceLastCall))
+              .orElse(null),
+          true);
+    }
     return place == null
         ? new LockPlace(null, true)
         : new LockPlace(
@@ -39,18 +56,6 @@ public record LockPlace(RegistryClient registry, boolean hasFiles) {
   /** Sets the place for all threads of this process. */
   public static void setForBatch(String place) {
     ofBatch = place;
-  }
-
-  /**
-   * Returns the place for a client that calls Spark directly: the cluster that uses this server
-   * now. Null if none does.
-   */
-  public static String forDirectClient() {
-    return REGISTRIES.entrySet().stream()
-        .filter(it -> it.getValue().isConnected())
-        .map(it -> FILES + it.getKey())
-        .findAny()
-        .orElse(null);
   }
 
   /** Returns false if other writers may keep their versions in a registry that this place lacks. */

@@ -18,8 +18,8 @@ import org.libra.spark.protocol.LockMessages.Report;
  * there.
  *
  * <p>This class sends nothing itself. A coordinator, or a thread of a batch, calls {@link
- * #exchange} again and again. Each report has all locks, so a lost or repeated message does no
- * harm.
+ * #awaitNextReport} again and again. Each report has all locks, so a lost or repeated message does
+ * no harm.
  */
 public final class RegistryClient {
   /** Tells this process from an earlier one at the same address. */
@@ -56,7 +56,7 @@ public final class RegistryClient {
    *
    * @param answer null if there is no new answer
    */
-  public synchronized Report exchange(Answer answer) throws InterruptedException {
+  public synchronized Report awaitNextReport(Answer answer) throws InterruptedException {
     calledAt = System.nanoTime();
     // Otherwise the coordinator does not know this process yet, and must hear of it at once.
     if (answer == null || answer.process().equals(PROCESS)) {
@@ -78,8 +78,8 @@ public final class RegistryClient {
     return locks.isEmpty() && sequence == answeredSequence;
   }
 
-  synchronized boolean isConnected() {
-    return System.nanoTime() - calledAt < 3 * POLL_NANOS;
+  synchronized long nanosSinceLastCall() {
+    return System.nanoTime() - calledAt;
   }
 
   private void accept(Answer answer) {

@@ -75,5 +75,5 @@ public final class ApplicationMessages {
 
   /** A coordinator's answer to a {@link Report}. */
   public record Response(@JsonProperty("wanted") boolean mayContinue, List<String> coordinators)
-      implements DriverResponse {}
+      implements ResponseToDriver {}
 }

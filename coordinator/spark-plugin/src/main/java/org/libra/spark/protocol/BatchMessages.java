@@ -57,7 +57,7 @@ public final class BatchMessages {
       @JsonProperty("logNodes") List<LogReplica> logReplicas,
       long maxLogBytes,
       @MayBeAbsent @JsonProperty("submit") SubmitCommand submitCommand)
-      implements DriverResponse {}
+      implements ResponseToDriver {}
 
   /** A coordinator that stores a copy of the batch's log, with its REST address. */
   public record LogReplica(int id, String url) {}

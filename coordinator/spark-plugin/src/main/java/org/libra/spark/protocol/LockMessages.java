@@ -49,7 +49,7 @@ public final class LockMessages {
       long versionFloor,
       List<String> changing,
       List<String> coordinators)
-      implements DriverResponse {
+      implements ResponseToDriver {
     @Override
     public boolean mayContinue() {
       return true;

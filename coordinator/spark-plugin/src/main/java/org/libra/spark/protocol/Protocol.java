@@ -86,7 +86,8 @@ public final class Protocol {
   public static final String PROMISES_KEY = "libra.promises";
 
   /**
-   * The prefix of the key that returns a {@link StoppedWrite}, or null. The operation id follows.
+   * The prefix of the key that returns a {@link StoppedWrite}, or null. {@code SESSION/OPERATION}
+   * follows.
    */
   public static final String STOPPED_WRITE_KEY_PREFIX = "libra.stopped-write/";
 

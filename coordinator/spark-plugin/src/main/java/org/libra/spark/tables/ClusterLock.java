@@ -10,19 +10,22 @@ import org.libra.spark.locks.RegistryClient;
 import org.libra.spark.usage.OperationTracker;
 
 /**
- * A lock among all Spark servers and batches. It is taken in this process first, then in files if
- * the {@link LockPlace} has some, and then in Libra's registry.
+ * A lock among all Spark servers and batches. It is taken in this process first, then in Libra's
+ * registry, and then in files if the {@link LockPlace} has some.
  *
  * <p>A process that stands still loses the lock, unless it has called {@link #beginPublishing}.
  */
 public final class ClusterLock implements AutoCloseable {
   private static final TableLocks IN_PROCESS = new TableLocks();
 
+  private final LockPlace place;
   private TableLocks.Handle inProcess;
   private FileSystemLock inFiles;
   private RegistryClient.Lock inRegistry;
 
-  private ClusterLock() {}
+  private ClusterLock(LockPlace place) {
+    this.place = place;
+  }
 
   /**
    * Waits for a lock, or until the statement is cancelled. The same thread must close the lock.
@@ -33,7 +36,25 @@ public final class ClusterLock implements AutoCloseable {
   public static ClusterLock take(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
       throws IOException {
-    ClusterLock lock = new ClusterLock();
+    return take(name, isExclusive, lockFolder, conf, LockPlace.current());
+  }
+
+  /**
+   * Takes a lock on something that only this process knows, such as a table of its in-memory
+   * catalog.
+   */
+  static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
+    return take(name, isExclusive, null, null, new LockPlace(null, false));
+  }
+
+  private static ClusterLock take(
+      String name,
+      boolean isExclusive,
+      Supplier<Path> lockFolder,
+      Configuration conf,
+      LockPlace place)
+      throws IOException {
+    ClusterLock lock = new ClusterLock(place);
     try {
       LockWaits.await(() -> lock.acquire(name, isExclusive, lockFolder, conf));
       return lock;
@@ -50,17 +71,17 @@ public final class ClusterLock implements AutoCloseable {
     TableLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
     handle.take();
     inProcess = handle;
-    LockPlace place = LockPlace.current();
-    if (place.hasFiles() && lockFolder != null) {
-      Path folder = lockFolder.get();
-      inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
-    }
     if (place.registry() != null) {
       inRegistry = place.registry().request(name, isExclusive);
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(name, inRegistry::waitsFor)) {
         inRegistry.awaitGrant();
       }
+    }
+    // Files come last. A waiter there would take a paused owner's lock away, even in its commit.
+    if (place.hasFiles() && lockFolder != null) {
+      Path folder = lockFolder.get();
+      inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
     }
   }
 

@@ -214,12 +214,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     try {
       Configuration conf = session.sessionState().newHadoopConf();
       for (String table : needed.keySet()) {
-        ClusterLock lock =
-            ClusterLock.take(
-                table,
-                needed.get(table),
-                TableSettings.sharesCatalog() ? () -> lockFolder(table) : null,
-                conf);
+        ClusterLock lock = take(table, needed.get(table), conf);
         runAfterStatement(lock::close);
         held.add(lock);
       }
@@ -334,6 +329,17 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   private SessionCatalog catalog() {
     return session.sessionState().catalog();
+  }
+
+  private ClusterLock take(String table, boolean isExclusive, Configuration conf)
+      throws IOException {
+    if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
+      return ClusterLock.takeInProcess(table, isExclusive);
+    }
+    // The value of a partition can end with a slash, which would make the name that of a folder.
+    String name = table.endsWith("/") ? table + "." : table;
+    return ClusterLock.take(
+        name, isExclusive, TableSettings.sharesCatalog() ? () -> lockFolder(table) : null, conf);
   }
 
   /**

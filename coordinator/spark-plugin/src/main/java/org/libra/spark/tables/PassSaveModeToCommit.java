@@ -66,7 +66,7 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
     if (AddTableLocks.commands(plan).isEmpty()) {
       return plan;
     }
-    IgnoreDefaultCommitProtocol.undo(session);
+    IgnoreCommitProtocolSetting.undo(session);
     return plan.transformDown(
         new PlanRewrite<>(
             node -> node instanceof InsertIntoHadoopFsRelationCommand it ? withOption(it) : node));

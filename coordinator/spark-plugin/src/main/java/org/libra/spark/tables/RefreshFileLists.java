@@ -245,7 +245,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   /** Returns a new file list for the kinds that {@code refresh} does not renew; otherwise null. */
   private FileIndex newList(LogicalRelation table) {
     HadoopFsRelation files = (HadoopFsRelation) table.relation();
-    // Spark reads the output of a streaming query with this class. It ignores refresh().
+    // Spark reads the output of a streaming query with a MetadataLogFileIndex, which ignores
+    // refresh().
     if (files.location() instanceof MetadataLogFileIndex old) {
       return new MetadataLogFileIndex(
           files.sparkSession(),

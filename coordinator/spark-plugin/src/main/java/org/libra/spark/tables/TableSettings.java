@@ -3,7 +3,6 @@ package org.libra.spark.tables;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
-import org.libra.spark.compat.DeltaLogStore;
 import scala.Tuple2;
 
 /**
@@ -102,14 +101,13 @@ public final class TableSettings {
       conf.setIfMissing(KEPT_FILE_LISTS, "0");
     }
     refreshIcebergTables(conf);
-    DeltaLogStore.install(conf, DeltaCommits::beforeWrite);
     sharesCatalog =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
   }
 
   private static void replaceDefault(SparkConf conf, String key, String protocol) {
-    if (!conf.contains(key) || IgnoreDefaultCommitProtocol.isSparksDefault(key, conf.get(key))) {
+    if (!conf.contains(key) || IgnoreCommitProtocolSetting.isSparksDefault(key, conf.get(key))) {
       conf.set(key, protocol);
     }
   }

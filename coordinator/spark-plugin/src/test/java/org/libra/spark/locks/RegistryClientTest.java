@@ -39,7 +39,7 @@ class RegistryClientTest {
   @Test
   void aLateGrantDoesNotAllowPublishingUnderALostLock() throws Exception {
     RegistryClient.Lock lock = client.request("t", true);
-    Report report = client.exchange(null);
+    Report report = client.awaitNextReport(null);
     Answer grant = answer(report, new QueuedLock(report.locks().get(0).id(), 7, List.of()));
     FutureTask<Void> writer =
         new FutureTask<>(
@@ -50,11 +50,11 @@ class RegistryClientTest {
             });
     new Thread(writer).start();
     while (!report.locks().get(0).isPublishing()) {
-      report = client.exchange(grant);
+      report = client.awaitNextReport(grant);
     }
     assertEquals(7, report.locks().get(0).ticket());
-    client.exchange(grant);
-    client.exchange(answer(report));
+    client.awaitNextReport(grant);
+    client.awaitNextReport(answer(report));
     assertEquals(
         IOException.class,
         assertThrows(ExecutionException.class, writer::get).getCause().getClass());
@@ -63,8 +63,8 @@ class RegistryClientTest {
   @Test
   void aWaiterThatWasDroppedAsksAgain() throws Exception {
     client.request("t", true);
-    Report first = client.exchange(null);
-    Report second = client.exchange(answer(first));
+    Report first = client.awaitNextReport(null);
+    Report second = client.awaitNextReport(answer(first));
     assertEquals(first.locks(), second.locks());
     assertTrue(second.sequence() > first.sequence());
   }

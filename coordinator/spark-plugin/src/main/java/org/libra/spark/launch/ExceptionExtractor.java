@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.regex.Pattern;
 
 /** Finds the lines of a program's output that say why it has failed. */
-public final class FailureLines {
+public final class ExceptionExtractor {
   private static final int MAX_LINES = 20;
   private static final int MAX_LINE = 1_000;
 
@@ -27,7 +27,7 @@ public final class FailureLines {
   private static final Pattern JAVA_FRAME =
       Pattern.compile("\\s+(at .+\\(.*\\).*|\\.\\.\\. \\d+ more)");
 
-  private FailureLines() {}
+  private ExceptionExtractor() {}
 
   /**
    * Returns the lines that explain the failure.

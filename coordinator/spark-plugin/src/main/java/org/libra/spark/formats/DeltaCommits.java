@@ -1,9 +1,13 @@
-package org.libra.spark.tables;
+package org.libra.spark.formats;
 
+import java.nio.file.FileAlreadyExistsException;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
+import org.libra.spark.tables.ClusterLock;
+import org.libra.spark.tables.Folders;
 
 /**
  * Makes the commits of Delta tables safe between servers, and their cancellation exact.
@@ -13,7 +17,7 @@ import org.libra.spark.common.Errors;
  * second then replaces the commit of the first. Under a lock on the file's name, the second finds
  * the file and tries the next number.
  */
-final class DeltaCommits {
+public final class DeltaCommits {
   /** The number of a commit. An id follows it if a catalog coordinates the commits. */
   private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
 
@@ -23,9 +27,9 @@ final class DeltaCommits {
   private DeltaCommits() {}
 
   /** Runs before Delta writes a file of a table's log. Returns what must run afterwards. */
-  static Runnable beforeWrite(Path file) {
+  public static Consumer<Exception> beforeWrite(Path file) {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
-      return () -> {};
+      return afterWrite(() -> {}, () -> {});
     }
     Runnable release = () -> {};
     try {
@@ -35,11 +39,23 @@ final class DeltaCommits {
         release = lock::close;
         lock.beginPublishing();
       }
-      CancellableWrite.beginCommit();
-      return release;
+      return afterWrite(release, CancellableWrite.beginCommit());
     } catch (Exception error) {
       release.run();
       throw Errors.throwUnchecked(error);
     }
+  }
+
+  private static Consumer<Exception> afterWrite(Runnable release, Runnable allowCancel) {
+    return failure -> {
+      release.run();
+      // Another commit was first. The next attempt may have to wait for a lock.
+      if (failure instanceof FileAlreadyExistsException) {
+        allowCancel.run();
+      }
+      if (failure != null) {
+        throw Errors.throwUnchecked(failure);
+      }
+    };
   }
 }

@@ -27,8 +27,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * other value is refused. This rule handles SQL {@code SET}; {@link WarningServerCall} handles
  * Spark Connect's Config requests.
  */
-public final class IgnoreDefaultCommitProtocol extends Rule<LogicalPlan> {
-  private static final Logger LOG = LoggerFactory.getLogger(IgnoreDefaultCommitProtocol.class);
+public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
+  private static final Logger LOG = LoggerFactory.getLogger(IgnoreCommitProtocolSetting.class);
   private static final Map<String, String> DEFAULTS =
       Map.of(
           TableSettings.COMMIT_PROTOCOL, SQLConf.FILE_COMMIT_PROTOCOL_CLASS().defaultValueString(),

@@ -3,7 +3,7 @@ package org.libra.spark.protocol;
 import java.util.List;
 
 /** The part that all answers of a coordinator to a driver have in common. */
-public interface DriverResponse {
+public interface ResponseToDriver {
   /** Returns false if the driver must end. */
   boolean mayContinue();
 

@@ -5,10 +5,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-final class FailureLinesTest {
+final class ExceptionExtractorTest {
   private static void check(String output, String expected) {
     assertEquals(
-        expected.lines().toList(), FailureLines.extractFrom(output.lines().toList()), output);
+        expected.lines().toList(), ExceptionExtractor.extractFrom(output.lines().toList()), output);
   }
 
   @Test
@@ -57,6 +57,6 @@ final class FailureLinesTest {
   void withoutAnExceptionTheLastLinesAreKept() {
     check("26/12/23 01:16:03 INFO x\nno input for 2026-12-01\n", "no input for 2026-12-01\n");
     List<String> many = "line\n".repeat(50).lines().toList();
-    assertEquals(20, FailureLines.extractFrom(many).size());
+    assertEquals(20, ExceptionExtractor.extractFrom(many).size());
   }
 }
