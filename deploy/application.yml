@@ -188,6 +188,8 @@ libra:
   # bootstrap-token:
   # Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
   rights: "off"
+  # Where Spark locks tables: registry, or also files for older plug-ins; default: registry in a new cluster.
+  # table-locks:
   audit:
     # File for one JSON line per statement, change and refusal; unset = no audit.
     # file:

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
     AddEndpointRequest, BlockedSession, ChangeEndpointRequest, Endpoint, ListEndpointsRequest,
-    ListEndpointsResponse, Reachable, RemoveEndpointRequest,
+    ListEndpointsResponse, ListPromisesRequest, Promise, Reachable, RemoveEndpointRequest,
 };
 use serde::Serialize;
 
@@ -18,6 +18,8 @@ use crate::output::{Cell, Change, Fields, Page, Printable, Sink, state, watch};
 pub(super) enum EndpointsCommand {
     /// Lists the endpoints, by name.
     List(WatchArguments),
+    /// Shows which promises hold on each Spark server. `libra admin doctor` says what to do about the others.
+    Promises,
     /// Adds an endpoint: new sessions can be placed there at once.
     ///
     /// The cluster stores no secrets. If the endpoint needs a token or headers, first add it to
@@ -80,6 +82,11 @@ pub(super) async fn endpoints(
             let request = ListEndpointsRequest {};
             let read = async || call!(client, "list endpoints", list_endpoints(request));
             return watch(sink, every.every, "libra admin endpoints list", read).await;
+        }
+        EndpointsCommand::Promises => {
+            let request = ListPromisesRequest {};
+            let promises = call!(client, "list promises", list_promises(request))?.promises;
+            return sink.show(&Promises { promises });
         }
         EndpointsCommand::Add { connection, slots } => {
             let request = AddEndpointRequest { connection, slots };
@@ -172,6 +179,25 @@ impl Printable for ChangedEndpoint {
         }
         page.grid("", self.stays.iter().map(row))
     }
+}
+
+#[derive(Debug, Clone, Serialize)]
+struct Promises {
+    promises: Vec<Promise>,
+}
+
+impl Printable for Promises {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        Page::default().grid("no servers", self.promises.iter().map(promise_row))
+    }
+}
+
+pub(super) fn promise_row(promise: &Promise) -> Fields {
+    vec![
+        ("SERVER", Cell::key(&promise.server)),
+        ("PROMISE", Cell::text(&promise.promise)),
+        ("STATE", state(promise.state())),
+    ]
 }
 
 impl Printable for ListEndpointsResponse {

@@ -44,7 +44,7 @@ const CALLS: &[(&str, &str)] = &[
     ("AddEndpoint", "endpoints add sc://x:1"),
     ("ChangeEndpoint", "endpoints drain sc://x:1"),
     ("RemoveEndpoint", "endpoints remove sc://x:1 --yes"),
-    ("ListPromises", "doctor"),
+    ("ListPromises", "endpoints promises"),
     ("ListLocks", "locks list"),
     ("ReleaseLocks", "locks release sc://x:1 --yes"),
     ("ListTokens", "tokens list"),

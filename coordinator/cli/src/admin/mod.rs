@@ -138,7 +138,7 @@ enum AdminCommand {
     /// The pools: list, set, remove, pause, resume.
     #[command(subcommand, arg_required_else_help = true)]
     Pools(pools::PoolsCommand),
-    /// The Spark Connect endpoints: list, add, set, drain, undrain, remove.
+    /// The Spark Connect endpoints: list, promises, add, set, drain, undrain, remove.
     #[command(subcommand, arg_required_else_help = true)]
     Endpoints(endpoints::EndpointsCommand),
     /// The locks of tables: list, release.

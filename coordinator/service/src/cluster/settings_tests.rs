@@ -122,6 +122,7 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     alone.scheduler.slots = 5;
     alone.session.mode = Mode::Isolated;
     alone.session.default = DefaultSession::PerUser;
+    alone.table_locks = libra_proto::registry::TableLocks::Registry;
     cluster.start(&alone);
     assert_eq!(
         settings_of(&cluster.effective_config(&alone)),
@@ -221,6 +222,26 @@ fn an_upgraded_cluster_shares_its_default_session_until_somebody_chooses() {
         );
         assert_eq!(cluster.change(&own, &per_user), []);
         assert_eq!(cluster.0.default_session(), DefaultSession::PerUser);
+    }
+}
+
+#[test]
+fn only_an_upgraded_cluster_has_lock_files_until_somebody_chooses() {
+    for own in [node(1), Config::default()] {
+        for level in [OLDEST_LEVEL, FEATURE_LEVEL] {
+            let mut cluster = Cluster::default();
+            for level in [level, FEATURE_LEVEL] {
+                cluster.register(2, level);
+                cluster.start(&own);
+            }
+            assert_eq!(cluster.0.has_lock_files(), level == OLDEST_LEVEL);
+            assert_eq!(
+                cluster.change(&own, &[("table-locks", Some("registry"))]),
+                []
+            );
+            cluster.start(&own);
+            assert!(!cluster.0.has_lock_files());
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use libra_tests::scenarios::run;
 
+#[expect(clippy::print_stdout, reason = "the report has what was measured")]
 async fn passes(line: &str) -> Result<()> {
     let report = run(&format!(
         "{line} --short --seed {}",

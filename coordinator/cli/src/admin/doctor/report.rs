@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::facts::Facts;
 use super::judge::{Check, Finding, Severity};
+use crate::admin::endpoints::promise_row;
 use crate::output::{Cell, Page, Printable, Tone, count, json_name};
 
 #[derive(Debug, Clone, Serialize)]
@@ -136,14 +137,7 @@ impl Printable for Report {
         let checks = self.checks.iter().map(row);
         let mut page = Page::default().line(self.head()).grid("no checks", checks);
         if !self.promises.is_empty() {
-            let row = |it: &Promise| {
-                vec![
-                    ("SERVER", Cell::key(&it.server)),
-                    ("PROMISE", Cell::text(&it.promise)),
-                    ("STATE", Cell::key(json_name(it.state()))),
-                ]
-            };
-            page = page.grid("", self.promises.iter().map(row));
+            page = page.grid("", self.promises.iter().map(promise_row));
         }
         for found in &self.findings {
             let whose = match found.node {

@@ -1,12 +1,48 @@
 //! Cases for Spark and settings.
 
-use libra_proto::admin::{KeptSlot, PluginState, Reachable, TaskReaper};
+use libra_proto::admin::{
+    KeptSlot, LockState, PluginState, Promise, PromiseState, Reachable, TableLock, TaskReaper,
+};
 
 use super::{Row, change_all, endpoint, last_diagnosis};
 use crate::admin::doctor::judge::Check::*;
 use crate::admin::doctor::judge::Severity::{Note, Problem, Warning};
 
 pub(super) const ROWS: &[Row] = &[
+    (
+        "a promise is off on two of three servers",
+        |facts| {
+            let states = [
+                ("a", PromiseState::Off),
+                ("b", PromiseState::Holds),
+                ("c", PromiseState::Off),
+            ];
+            facts.promises.extend(states.map(|(server, state)| Promise {
+                server: server.to_owned(),
+                state: state.into(),
+                cure: "use another committer".to_owned(),
+                ..Promise::default()
+            }));
+        },
+        &[(Tables, Warning, None, "does not hold on a and c")],
+    ),
+    (
+        "one of two servers that commit is silent",
+        |facts| {
+            facts.locks.extend(["a", "b"].map(|owner| TableLock {
+                owner: owner.to_owned(),
+                owner_is_silent: owner == "b",
+                state: LockState::Publishing.into(),
+                ..TableLock::default()
+            }));
+        },
+        &[(
+            Tables,
+            Problem,
+            None,
+            "b has stopped answering during a commit",
+        )],
+    ),
     (
         "one node does not reach Spark",
         |facts| endpoint(facts).set_reachable(Reachable::No),
