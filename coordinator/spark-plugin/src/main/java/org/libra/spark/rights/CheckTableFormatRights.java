@@ -1,7 +1,7 @@
 package org.libra.spark.rights;
 
 import java.util.List;
-import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import java.util.Locale;
 import org.apache.spark.sql.catalyst.analysis.ExpressionWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.FunctionRegistry$;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
@@ -103,10 +103,11 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
 
   /** A session can have a function of its own with the name of a built-in one. */
   private boolean isHarmless(UnresolvedFunction function) {
-    FunctionIdentifier name = new FunctionIdentifier(function.nameParts().mkString("."));
-    Option<ExpressionInfo> builtIn = FunctionRegistry$.MODULE$.builtin().lookupFunction(name);
+    String name = function.nameParts().mkString(".").toLowerCase(Locale.ROOT);
+    Option<ExpressionInfo> builtIn =
+        FunctionRegistry$.MODULE$.expressions().get(name).map(it -> it._1());
     return builtIn.isDefined()
-        && builtIn.equals(session.sessionState().functionRegistry().lookupFunction(name))
+        && builtIn.equals(session.sessionState().catalog().lookupBuiltinOrTempFunction(name))
         && !SparkClasses.USER_CODE_NODES.contains(
             builtIn.get().getClassName().replaceFirst(".*\\.", ""));
   }
