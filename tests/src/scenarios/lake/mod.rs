@@ -18,12 +18,17 @@ use crate::dice::Dice;
 use crate::report::Report;
 use site::Site;
 
+const FORMATS: [&str; 3] = ["parquet", "delta", "iceberg"];
+
 /// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4).
 #[derive(Debug, clap::Args)]
 pub(super) struct Lake {
     /// Runs only these parts.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
+    /// The formats of the part `pairs`.
+    #[arg(long, value_delimiter = ',', value_parser = FORMATS, default_values = FORMATS)]
+    pairs_of: Vec<String>,
     /// Upgrades a cluster instead, from this jar of the plug-in and the build in `LIBRA_TEST_BIN_BEFORE`.
     #[arg(long, conflicts_with = "only", value_name = "JAR")]
     upgrade_from: Option<PathBuf>,
@@ -56,7 +61,9 @@ impl Scenario for Lake {
                 Part::Requests => Box::pin(store::requests(site, report)).await,
                 Part::Committers => Box::pin(store::committers(site, report)).await,
                 Part::Cancels => Box::pin(cancels::run(site, count, dice, report)).await,
-                Part::Pairs => Box::pin(pairs::run(site, count, dice, report)).await,
+                Part::Pairs => {
+                    Box::pin(pairs::run(site, &self.pairs_of, count, dice, report)).await
+                }
                 Part::Locks => Box::pin(locks::run(site, report)).await,
             };
             if let Err(error) = ended {

@@ -39,6 +39,7 @@ while folder.exists():
 
 pub(super) async fn run(
     site: &mut Site,
+    formats: &[String],
     count: usize,
     dice: &mut Dice,
     report: &mut Report,
@@ -54,6 +55,9 @@ pub(super) async fn run(
         .expect(&[201])?;
     let mut users = site.users().await?;
     for (format, kinds) in [("parquet", 2), ("delta", 3), ("iceberg", 3)] {
+        if !formats.iter().any(|it| it == format) {
+            continue;
+        }
         let table = &users[0].create(&format!("pairs_{format}"), format).await?;
         let mut rows = users[1].rows(table).await?;
         for (number, turn) in (1_u64..).zip(0..count) {

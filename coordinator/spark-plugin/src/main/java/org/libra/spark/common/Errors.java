@@ -103,7 +103,7 @@ public final class Errors {
 
   /** Throws a checked exception without declaring it, as Scala code does. */
   @SuppressWarnings("unchecked")
-  public static <E extends Exception> RuntimeException throwUnchecked(Exception error) throws E {
+  public static <E extends Throwable> RuntimeException throwUnchecked(Throwable error) throws E {
     throw (E) error;
   }
 }

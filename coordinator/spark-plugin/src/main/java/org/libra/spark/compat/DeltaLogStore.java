@@ -62,14 +62,14 @@ public final class DeltaLogStore {
 
         public void write(Path file, Iterator lines, boolean overwrite, Configuration conf) {
           Consumer after = (Consumer) around.apply(file);
-          Exception failure = null;
+          // Janino runs a finally block twice if it throws.
+          Throwable failure = null;
           try {
             super.write(file, lines, overwrite, conf);
-          } catch (Exception error) {
+          } catch (Throwable error) {
             failure = error;
-          } finally {
-            after.accept(failure);
           }
+          after.accept(failure);
         }
       }
       """;
@@ -88,7 +88,7 @@ public final class DeltaLogStore {
    *     gets the write's error or null, and must throw the error
    */
   public static synchronized void install(
-      SparkConf conf, Function<Path, Consumer<Exception>> around) {
+      SparkConf conf, Function<Path, Consumer<Throwable>> around) {
     try {
       Class<?> parent = Class.forName(DEFAULT_CLASS, false, Utils.getContextOrSparkClassLoader());
       List<Tuple2<String, String>> chosen =

@@ -27,7 +27,7 @@ public final class DeltaCommits {
   private DeltaCommits() {}
 
   /** Runs before Delta writes a file of a table's log. Returns what must run afterwards. */
-  public static Consumer<Exception> beforeWrite(Path file) {
+  public static Consumer<Throwable> beforeWrite(Path file) {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
       return afterWrite(() -> {}, () -> {});
     }
@@ -46,7 +46,7 @@ public final class DeltaCommits {
     }
   }
 
-  private static Consumer<Exception> afterWrite(Runnable release, Runnable allowCancel) {
+  private static Consumer<Throwable> afterWrite(Runnable release, Runnable allowCancel) {
     return failure -> {
       release.run();
       // Another commit was first. The next attempt may have to wait for a lock.
