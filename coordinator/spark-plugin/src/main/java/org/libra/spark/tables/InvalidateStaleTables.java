@@ -11,6 +11,7 @@ import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.PrivateMembers;
@@ -66,9 +67,19 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
     for (QualifiedTableName key : PrivateMembers.cachedTableNames(catalog)) {
       if (key.name().equalsIgnoreCase(name)
           && catalog.getCachedTable(key) instanceof LogicalRelation known
-          && !RefreshFileLists.isCurrent(known, session)) {
+          && (lacksBuckets(known) || !RefreshFileLists.isCurrent(known, session))) {
         catalog.invalidateCachedTable(key);
       }
     }
+  }
+
+  /**
+   * Spark reads a Hive table without its buckets. If an INSERT finds that relation in the cache, it
+   * writes files without buckets too.
+   */
+  private static boolean lacksBuckets(LogicalRelation cached) {
+    return cached.catalogTable().exists(table -> table.bucketSpec().isDefined())
+        && cached.relation() instanceof HadoopFsRelation files
+        && files.bucketSpec().isEmpty();
   }
 }
