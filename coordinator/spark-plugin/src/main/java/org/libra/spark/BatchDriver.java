@@ -166,17 +166,17 @@ public final class BatchDriver {
       if (program == null) {
         start(submit);
       }
-      end = endOf(program == null ? STOPPED : program.await());
+      end = endOf(program == null ? STOPPED : program.waitFor());
     } catch (IOException | IllegalArgumentException | SparkVersion.MismatchException error) {
       // An IllegalArgumentException means that a path, URL or variable is not valid here.
       LOG.error("the program did not start", error);
       end = new Outcome(1, List.of("the program did not start: " + error.getMessage()));
     }
     boolean isWanted = true;
-    long since = Clock.now();
-    while (isWanted && Clock.now() - since < REPORT_WITHIN_MS) {
+    long since = Clock.monotonicMillis();
+    while (isWanted && Clock.monotonicMillis() - since < REPORT_WITHIN_MS) {
       boolean isCopied = log.bytesToReplicate() == 0 || log.tryReplicateAll();
-      if (!isCopied && Clock.now() - since < COPY_WITHIN_MS) {
+      if (!isCopied && Clock.monotonicMillis() - since < COPY_WITHIN_MS) {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
         if (answer != null && answer.mayContinue()) {
@@ -224,7 +224,7 @@ public final class BatchDriver {
     for (FileToDownload file : submit.files()) {
       download(file, work.resolve(file.name()));
     }
-    Path conf = BatchProgram.writeConf(folder, submit.conf());
+    Path conf = BatchProgram.writeSparkConfFile(folder, submit.conf());
     for (String note : submit.initialLogLines()) {
       BatchProgram.appendToLog(folder, note);
     }
@@ -401,8 +401,8 @@ public final class BatchDriver {
 
   /** Sends a report until a coordinator answers; null if none has answered in time. */
   private Response untilAnswered(Report report, long withinMs) {
-    long since = Clock.now();
-    while (Clock.now() - since < withinMs) {
+    long since = Clock.monotonicMillis();
+    while (Clock.monotonicMillis() - since < withinMs) {
       Response answer = send(report);
       if (answer != null) {
         return answer;

@@ -25,7 +25,7 @@ import scala.runtime.BoxedUnit;
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** The setting with the name of the batch's user. */
-  static final String USER = RecordUserInTableFormats.BATCH_USER;
+  static final String USER = RecordUserInTableFormats.BATCH_USER_KEY;
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchExtensions.class);
 
@@ -85,9 +85,9 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
         if (isAnalyzed) {
           needs.add(plan, Caller.current());
         } else {
-          CheckProcedureRights.addCalls(plan, needs, session);
+          CheckProcedureRights.addRightsForProcedureCalls(plan, needs, session);
         }
-        if (needs.hasTables() && !CallStack.isInTableFormat()) {
+        if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
           BatchListener.recordTables(needs.tablesRead(), needs.tablesWritten());
         }
       } catch (RuntimeException | LinkageError error) {

@@ -8,7 +8,7 @@ import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchListener;
-import org.libra.spark.launch.BatchLocks;
+import org.libra.spark.launch.BatchLockReporter;
 import org.libra.spark.launch.ExecutorOutputForwarder;
 
 /**
@@ -24,7 +24,7 @@ public final class BatchPlugin implements SparkPlugin {
       @Override
       public Map<String, String> init(SparkContext context, PluginContext plugin) {
         SparkVersion.checkCompatible();
-        BatchLocks.start();
+        BatchLockReporter.ensureStarted();
         String others = context.conf().get(EXTENSIONS, "");
         context
             .conf()

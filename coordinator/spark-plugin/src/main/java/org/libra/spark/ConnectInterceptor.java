@@ -16,7 +16,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.locks.LockPlace;
+import org.libra.spark.locks.LockStorage;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
@@ -59,9 +59,9 @@ final class ConnectInterceptor implements ServerInterceptor {
   private static final Metadata.Key<String> USER =
       Metadata.Key.of(Protocol.USER_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> LOCKS =
-      Metadata.Key.of(Protocol.LOCKS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.LOCK_STORAGE_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> CANCEL_JOBS =
-      Metadata.Key.of(Protocol.CANCEL_JOBS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+      Metadata.Key.of(Protocol.CANCEL_JOBS_ONLY_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   /**
    * The header with the minimum revision of pools and grants that a statement needs. See {@link
@@ -146,7 +146,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
-        if (RightsCheck.closeIfDenied(call, message, caller)) {
+        if (RightsCheck.failCallIfDenied(call, message, caller)) {
           isRefused = true;
           return;
         }
@@ -183,7 +183,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         try {
           hasRules = LibraExtensions.install();
         } catch (LinkageError error) {
-          Errors.closeWithLinkageError(call, error);
+          Errors.failCallWithLinkageError(call, error);
           return;
         }
         if (!hasRules && Grants.current().isEnforcedFor(caller)) {
@@ -214,17 +214,18 @@ final class ConnectInterceptor implements ServerInterceptor {
   /** Cancels what an interrupt names. Returns whether Spark may also interrupt threads. */
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
-      return CancellableWrite.cancel(request.getSessionId(), request.getOperationId(), onlyJobs);
+      return CancellableWrite.cancelOperation(
+          request.getSessionId(), request.getOperationId(), onlyJobs);
     }
     // A client names a tag, or all its operations. Libra also interrupts each of them by its id.
-    return !isFromLibra || !CancellableWrite.runsIn(request.getSessionId());
+    return !isFromLibra || !CancellableWrite.isAnyRunningInSession(request.getSessionId());
   }
 
   /** Returns where a request takes its locks; null for files only. */
   private static String lockPlace(Metadata headers) {
-    boolean sharesTables = TableSettings.sharesCatalog() || TableSettings.keepsFileLists();
+    boolean sharesTables = TableSettings.usesRemoteMetastore() || TableSettings.cachesFileLists();
     return sharesTables && !headers.containsKey(LOCKS)
-        ? LockPlace.LAST_CLUSTER
+        ? LockStorage.FILES_AND_LAST_REGISTRY
         : headers.get(LOCKS);
   }
 
@@ -238,8 +239,7 @@ final class ConnectInterceptor implements ServerInterceptor {
   }
 
   /**
-   * Sets the scheduler pool, job group, session and place of locks of this thread. Null removes
-   * them.
+   * Sets the scheduler pool, job group, session and lock storage of this thread. Null removes them.
    *
    * @param isCall true to record the current time as the operation's start; false to clear it
    */
@@ -252,8 +252,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       }
       context.get().setLocalProperty(POOL, pool);
       context.get().setLocalProperty(GROUP, group);
-      context.get().setLocalProperty(DriverContext.SESSION_PROPERTY, session);
-      context.get().setLocalProperty(LockPlace.PROPERTY, locks);
+      context.get().setLocalProperty(DriverContext.SESSION_ID_PROPERTY, session);
+      context.get().setLocalProperty(LockStorage.LOCAL_PROPERTY_KEY, locks);
       context
           .get()
           .setLocalProperty(

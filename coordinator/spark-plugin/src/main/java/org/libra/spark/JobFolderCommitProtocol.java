@@ -25,7 +25,7 @@ import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
-import org.libra.spark.locks.LockPlace;
+import org.libra.spark.locks.LockStorage;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.Folders;
@@ -98,7 +98,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private Object writeReplace() {
     return hasCloudCommitter
-        ? FileCommitProtocol.instantiate(TableSettings.CLOUD_PROTOCOL, jobId, table, false)
+        ? FileCommitProtocol.instantiate(
+            TableSettings.CLOUD_COMMIT_PROTOCOL_CLASS, jobId, table, false)
         : new SQLHadoopMapReduceCommitProtocol(jobId, table, replacesPartitions);
   }
 
@@ -125,18 +126,19 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   public OutputCommitter setupCommitter(TaskAttemptContext context) {
     OutputCommitter found =
         TableSettings.usesCloudCommitters()
-            ? orThrow(() -> Committers.ofObjectStore(new Path(table), context, replacesPartitions))
+            ? orThrow(
+                () -> Committers.createCloudCommitter(new Path(table), context, replacesPartitions))
             : null;
     hasCloudCommitter = found != null;
     if (!hasCloudCommitter) {
       found = super.setupCommitter(context);
     }
     Configuration conf = context.getConfiguration();
-    if (!Committers.isKnown(found.getClass().getName())) {
+    if (!Committers.isKnownToHideUncommittedFiles(found.getClass().getName())) {
       // Its tasks may write directly into the table. Delete the old files now, as plain Spark does.
       // At commit time, the new files could be deleted too.
-      Committers.noteUnknown(found.getClass().getName());
-      CancellableWrite.beginEarlyChange();
+      Committers.recordUnknownCommitter(found.getClass().getName());
+      CancellableWrite.beginChangeBeforeCommit();
       for (Path path : replaced) {
         deleteNow(path, conf);
       }
@@ -151,7 +153,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);
     OutputCommitter committer =
         hasCloudCommitter
-            ? orThrow(() -> Committers.ofObjectStore(new Path(table), context, false))
+            ? orThrow(() -> Committers.createCloudCommitter(new Path(table), context, false))
             : super.setupCommitter(context);
     // The committers of s3a delete the table's whole _temporary, so their jobs keep out of it.
     Path path =
@@ -167,7 +169,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   /** Deletes what an OVERWRITE replaces, before the job has begun. */
   private boolean deleteNow(Path path, Configuration conf) {
-    CancellableWrite.beginEarlyChange();
+    CancellableWrite.beginChangeBeforeCommit();
     beginPublishing();
     boolean[] isDeleted = {false};
     TableVersions.runAndBumpVersions(
@@ -190,7 +192,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
             : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
     try (ClusterLock taken =
         ClusterLock.take(
-            Folders.registryName(files(job).makeQualified(new Path(table))),
+            Folders.nameInRegistry(files(job).makeQualified(new Path(table))),
             isExclusive,
             lockFolder,
             conf)) {
@@ -285,7 +287,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
           .values()
           .forEach(file -> folders.add(new Path(file).getParent()));
     }
-    folders.removeIf(folder -> Folders.contains(root, folder));
+    folders.removeIf(folder -> Folders.isSameOrAncestor(root, folder));
     folders.add(root);
     return folders;
   }
@@ -312,7 +314,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     try {
       LockedCommand command = LockedCommand.current();
       if (command != null) {
-        command.checkTablesAreUnchanged();
+        command.checkTablesStillMatchPlan();
       }
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
@@ -328,7 +330,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       lock.checkStillHeld();
       LockedCommand command = LockedCommand.current();
       if (command != null) {
-        command.checkLocks();
+        command.checkLocksStillHeld();
       }
     } catch (IOException error) {
       throw new UncheckedIOException(
@@ -419,8 +421,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         files(job).delete(stagingDir(), true);
       }
       if (!replacesPartitions && !hasCloudCommitter) {
-        folder.remove();
-      } else if (LockPlace.current().hasFiles()) {
+        folder.deleteOwnAndAbandonedFolders();
+      } else if (LockStorage.current().hasFiles()) {
         // A dynamic partition overwrite keeps only lock files in the table's _temporary folder. The
         // job needs no lock any more, so remove the folder if it is empty.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));

@@ -19,7 +19,6 @@ import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
-import org.libra.spark.tables.FindSingleWrites;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
@@ -27,6 +26,7 @@ import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
+import org.libra.spark.tables.RegisterCancellableWrites;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
@@ -91,10 +91,12 @@ final class LibraExtensions {
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
-      extensions.injectPlannerStrategy(session -> RightsCheck.ofTimeTravel((SparkSession) session));
+      extensions.injectPlannerStrategy(
+          session -> RightsCheck.timeTravelCheckStrategy((SparkSession) session));
     }
-    extensions.injectHintResolutionRule(session -> new FindSingleWrites.BeforeAnalysis());
-    extensions.injectPlanNormalizationRule(session -> new FindSingleWrites.BeforeExecution());
+    extensions.injectHintResolutionRule(session -> new RegisterCancellableWrites.BeforeAnalysis());
+    extensions.injectPlanNormalizationRule(
+        session -> new RegisterCancellableWrites.BeforeExecution());
     shareTables(extensions);
   }
 
@@ -137,9 +139,9 @@ final class LibraExtensions {
 
   private static void configure(SparkContext context) {
     TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
-    DeltaLogStore.install(context.conf(), DeltaCommits::beforeWrite);
+    DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
-    RecordUserInTableFormats.configure(context.conf());
+    RecordUserInTableFormats.configureDeltaUserMetadata(context.conf());
   }
 
   /**

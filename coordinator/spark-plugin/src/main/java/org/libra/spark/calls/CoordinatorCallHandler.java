@@ -9,7 +9,7 @@ import org.apache.spark.connect.proto.KeyValue;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.locks.LockPlace;
+import org.libra.spark.locks.LockStorage;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
@@ -99,7 +99,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       LOG.error("cannot answer Libra", error);
       call.close(Status.INTERNAL.withDescription(error.toString()), new Metadata());
     } catch (LinkageError error) {
-      Errors.closeWithLinkageError(call, error);
+      Errors.failCallWithLinkageError(call, error);
     }
   }
 
@@ -124,7 +124,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
-      case Protocol.STOPPED_WRITE_KEY_PREFIX -> Json.write(CancellableWrite.report(argument));
+      case Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX ->
+          Json.write(CancellableWrite.markCancelledAndGetStatus(argument));
       case Protocol.MISSING_RIGHTS_KEY -> Json.write(OperationTracker.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY_PREFIX ->
           SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));
@@ -138,9 +139,10 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
           PushedPoolsAndRights.update(Json.read(value, PoolsAndRightsUpdate.class), context());
       case Protocol.RESTORE_SESSION_KEY ->
           SessionStates.restoreAndTrack(Json.read(value, SessionMessages.RestoreRequest.class));
-      case Protocol.LOCKS_KEY -> {
-        LockMessages.Answer answer = Json.read(value, LockMessages.Answer.class);
-        yield Json.write(LockPlace.registryWithId(answer.registryId()).awaitNextReport(answer));
+      case Protocol.LOCK_EXCHANGE_KEY -> {
+        LockMessages.RegistryResponse answer =
+            Json.read(value, LockMessages.RegistryResponse.class);
+        yield Json.write(LockStorage.registryWithId(answer.registryId()).awaitNextReport(answer));
       }
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));

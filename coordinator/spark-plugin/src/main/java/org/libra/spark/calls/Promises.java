@@ -76,8 +76,8 @@ final class Promises {
   }
 
   private void checkCommitters(SparkConf conf) {
-    if (!TableSettings.commitsWrites()) {
-      String key = TableSettings.COMMIT_PROTOCOL;
+    if (!TableSettings.usesLibraCommitProtocol()) {
+      String key = TableSettings.COMMIT_PROTOCOL_KEY;
       add(
           "off",
           "the plug-in does not commit tables of files, because " + key + " is " + conf.get(key),
@@ -87,10 +87,12 @@ final class Promises {
           CANCEL);
       return;
     }
-    Set<String> unknown = new TreeSet<>(Committers.unknownInUse());
+    Set<String> unknown = new TreeSet<>(Committers.unknownCommittersUsed());
     for (String key :
-        List.of("spark.sql.parquet.output.committer.class", Committers.CLASS_SETTING)) {
-      conf.getOption(key).filterNot(Committers::isKnown).foreach(unknown::add);
+        List.of("spark.sql.parquet.output.committer.class", Committers.COMMITTER_CLASS_KEY)) {
+      conf.getOption(key)
+          .filterNot(Committers::isKnownToHideUncommittedFiles)
+          .foreach(unknown::add);
     }
     if (!unknown.isEmpty()) {
       add(
@@ -112,10 +114,10 @@ final class Promises {
   }
 
   private void checkTableFormats(SparkConf conf) {
-    if (DeltaLogStore.problem() != null) {
+    if (DeltaLogStore.notInstalledReason() != null) {
       String reason =
           "the plug-in does not see the commits of Delta tables, because "
-              + DeltaLogStore.problem();
+              + DeltaLogStore.notInstalledReason();
       add(
           "limited",
           reason,
@@ -163,7 +165,7 @@ final class Promises {
   }
 
   private void checkReads(SparkConf conf) {
-    if (TableSettings.keepsFileLists()) {
+    if (TableSettings.cachesFileLists()) {
       add(
           "limited",
           "with spark.libra.allWritersUsePlugin it misses files that programs outside of this"

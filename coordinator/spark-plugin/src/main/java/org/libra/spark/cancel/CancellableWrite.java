@@ -7,7 +7,7 @@ import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext$;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.protocol.StoppedWrite;
+import org.libra.spark.protocol.CancelledWriteStatus;
 
 /**
  * Decides the race between the commit of a write and its cancellation. If the cancellation is
@@ -23,16 +23,16 @@ public final class CancellableWrite {
     /** Spark analyses the statement. */
     PLANNING,
     /** It runs, and will call {@link #beginCommit} before it changes anything. */
-    ASKS_BEFORE_COMMIT,
+    CHECKS_CANCEL_BEFORE_COMMIT,
     /**
      * It runs, and commits once after its last job, but may not ask. Iceberg does not ask if it
      * only deletes whole files.
      */
     COMMITS_AFTER_JOBS,
     /** It runs, and the coordinator judges it by its text. */
-    OTHER,
+    COMMIT_NOT_TRACKED,
     /** It may have changed something, even if one of its jobs fails. */
-    UNKNOWN,
+    MAY_HAVE_CHANGED_DATA,
     COMMITTING
   }
 
@@ -49,7 +49,7 @@ public final class CancellableWrite {
   private static final Map<String, CancellableWrite> ALL = BoundedMaps.withMaxSize(100_000);
 
   private final WeakReference<Thread> thread = new WeakReference<>(Thread.currentThread());
-  private final String session = DriverContext.localProperty(DriverContext.SESSION_PROPERTY);
+  private final String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
   private Phase phase = Phase.PLANNING;
 
   /** The {@link System#nanoTime} of the first cancellation; null if there was none. */
@@ -68,9 +68,9 @@ public final class CancellableWrite {
   }
 
   private static String currentKey() {
-    return DriverContext.localProperty(DriverContext.SESSION_PROPERTY)
+    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
         + "/"
-        + DriverContext.requestId();
+        + DriverContext.clientOperationId();
   }
 
   /**
@@ -105,10 +105,10 @@ public final class CancellableWrite {
    * Call this before a write changes its table ahead of its commit. It throws if the statement was
    * cancelled.
    */
-  public static void beginEarlyChange() {
+  public static void beginChangeBeforeCommit() {
     CancellableWrite write = current();
     if (write != null) {
-      write.enter(Phase.UNKNOWN);
+      write.enter(Phase.MAY_HAVE_CHANGED_DATA);
     }
   }
 
@@ -130,7 +130,7 @@ public final class CancellableWrite {
    * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
    * @return whether Spark may also interrupt the operation's thread
    */
-  public static boolean cancel(String session, String operation, boolean onlyJobs) {
+  public static boolean cancelOperation(String session, String operation, boolean onlyJobs) {
     CancellableWrite write = ALL.get(session + "/" + operation);
     if (write != null && !write.markCancelled()) {
       return !write.isEnding();
@@ -157,7 +157,7 @@ public final class CancellableWrite {
   }
 
   /** Returns whether a write of this Spark Connect session runs. */
-  public static boolean runsIn(String session) {
+  public static boolean isAnyRunningInSession(String session) {
     return List.copyOf(ALL.values()).stream()
         .anyMatch(write -> session.equals(write.session) && write.isRunning());
   }
@@ -171,14 +171,14 @@ public final class CancellableWrite {
     return isRunning()
         && switch (phase) {
           case COMMITTING -> true;
-          case ASKS_BEFORE_COMMIT, COMMITS_AFTER_JOBS ->
+          case CHECKS_CANCEL_BEFORE_COMMIT, COMMITS_AFTER_JOBS ->
               cancelledAt != null && System.nanoTime() - cancelledAt < HANGS_AFTER_NANOS;
-          case PLANNING, OTHER, UNKNOWN -> false;
+          case PLANNING, COMMIT_NOT_TRACKED, MAY_HAVE_CHANGED_DATA -> false;
         };
   }
 
   /** Says how far an interrupted operation had come; null if this class cannot tell. */
-  public static StoppedWrite report(String sessionAndOperation) {
+  public static CancelledWriteStatus markCancelledAndGetStatus(String sessionAndOperation) {
     CancellableWrite write = ALL.get(sessionAndOperation);
     if (write == null) {
       return null;
@@ -187,10 +187,12 @@ public final class CancellableWrite {
       // The interrupt may have come another way. The answer must stay true.
       write.markCancelled();
       return switch (write.phase) {
-        case PLANNING, ASKS_BEFORE_COMMIT -> new StoppedWrite("before-commit", write.isEnding());
-        case COMMITS_AFTER_JOBS -> new StoppedWrite("commits-after-jobs", write.isEnding());
-        case UNKNOWN, COMMITTING -> new StoppedWrite("may-have-committed", write.isEnding());
-        case OTHER -> null;
+        case PLANNING, CHECKS_CANCEL_BEFORE_COMMIT ->
+            new CancelledWriteStatus("before-commit", write.isEnding());
+        case COMMITS_AFTER_JOBS -> new CancelledWriteStatus("commits-after-jobs", write.isEnding());
+        case MAY_HAVE_CHANGED_DATA, COMMITTING ->
+            new CancelledWriteStatus("may-have-committed", write.isEnding());
+        case COMMIT_NOT_TRACKED -> null;
       };
     }
   }

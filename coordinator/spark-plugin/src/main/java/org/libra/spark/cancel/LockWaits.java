@@ -20,7 +20,7 @@ public final class LockWaits {
   }
 
   /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
-  public static void await(BlockingAction action) throws IOException {
+  public static void awaitCancellably(BlockingAction action) throws IOException {
     Thread thread = Thread.currentThread();
     WAITING.put(thread, DriverContext.operationId());
     Exception failure = null;

@@ -31,7 +31,7 @@ public final class DriverContext {
   public static final String OPERATION_START_PROPERTY = "libra.operation.started";
 
   /** The local property with the id of the Spark Connect session that a thread works for. */
-  public static final String SESSION_PROPERTY = "libra.session";
+  public static final String SESSION_ID_PROPERTY = "libra.session";
 
   /** Spark's local property with the id of the streaming query that a thread works for. */
   private static final String STREAM = "sql.streaming.queryId";
@@ -62,7 +62,7 @@ public final class DriverContext {
    * Returns the id of the Spark Connect operation if this thread runs a client's request. Returns
    * "" in a streaming query or a batch program, where one id would span many statements.
    */
-  public static String requestId() {
+  public static String clientOperationId() {
     return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null
         ? ""
         : operationId();

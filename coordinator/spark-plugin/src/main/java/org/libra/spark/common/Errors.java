@@ -67,7 +67,7 @@ public final class Errors {
   }
 
   /** Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException. */
-  public static void closeCall(
+  public static void failCall(
       ServerCall<?, ?> call, String errorClass, String sqlState, String message) {
     ErrorInfo info =
         ErrorInfo.newBuilder()
@@ -91,7 +91,7 @@ public final class Errors {
    * Fails a gRPC call because the running Spark lacks a class or method that the plug-in needs.
    * Coordinators recognize this failure by its message.
    */
-  public static void closeWithLinkageError(ServerCall<?, ?> call, LinkageError error) {
+  public static void failCallWithLinkageError(ServerCall<?, ?> call, LinkageError error) {
     String spark = "Spark " + package$.MODULE$.SPARK_VERSION();
     String message =
         "Libra's plug-in was built for another release than " + spark + " (" + error + ")";

@@ -48,7 +48,7 @@ public final class CallStack {
    * inside a script, a command or a procedure, and for what a library does for a request, such as
    * saving a model.
    */
-  public static boolean isAtTopOfRequest() {
+  public static boolean isPlanningTopLevelStatement() {
     return has(ExecuteThreadRunner.class.getName()::equals, (type, method) -> true)
         && !has(type -> NESTING_CLASSES.matcher(type).find(), (type, method) -> true);
   }
@@ -72,7 +72,7 @@ public final class CallStack {
   }
 
   /** Returns whether the current thread runs the subquery of a {@code TIMESTAMP AS OF}. */
-  public static boolean isInTimeTravel() {
+  public static boolean isInTimeTravelSubquery() {
     return TIME_TRAVEL.isOnStack();
   }
 
@@ -91,7 +91,7 @@ public final class CallStack {
    *
    * @param commands selects the commands to look for, by simple class name
    */
-  public static boolean isInCommand(Predicate<String> commands) {
+  public static boolean isInCommandProcedureOrRefresh(Predicate<String> commands) {
     Predicate<String> isCommand =
         type ->
             type.startsWith(SPARK_SQL) && commands.test(type.substring(type.lastIndexOf('.') + 1));
@@ -107,7 +107,7 @@ public final class CallStack {
   }
 
   /** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
-  public static boolean isInTableFormat() {
+  public static boolean isInDeltaOrIceberg() {
     return has(
         type ->
             type.startsWith(TableFormats.ICEBERG)

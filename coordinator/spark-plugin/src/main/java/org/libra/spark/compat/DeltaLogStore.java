@@ -24,11 +24,11 @@ import scala.Tuple2;
  * that Spark brings.
  */
 public final class DeltaLogStore {
-  public static final String PACKAGE = "org.apache.spark.sql.delta.";
+  public static final String DELTA_PACKAGE = "org.apache.spark.sql.delta.";
 
   private static final Logger LOG = LoggerFactory.getLogger(DeltaLogStore.class);
-  private static final String DEFAULT_CLASS = PACKAGE + "storage.DelegatingLogStore";
-  private static final String OWN_CLASS = PACKAGE + "storage.LibraLogStore";
+  private static final String DEFAULT_CLASS = DELTA_PACKAGE + "storage.DelegatingLogStore";
+  private static final String OWN_CLASS = DELTA_PACKAGE + "storage.LibraLogStore";
 
   /**
    * The setting that names Delta's log store. Without the prefix {@code spark.} it stays in the
@@ -128,13 +128,13 @@ public final class DeltaLogStore {
   }
 
   /** Returns why Delta does not use the subclass; null if it does, or if there is no Delta. */
-  public static String problem() {
+  public static String notInstalledReason() {
     return problem;
   }
 
   /** Returns whether this is a command of Delta that changes its table in a single commit. */
-  public static boolean commitsOnce(LogicalPlan command) {
-    return command.getClass().getName().startsWith(PACKAGE)
+  public static boolean isSingleCommitCommand(LogicalPlan command) {
+    return command.getClass().getName().startsWith(DELTA_PACKAGE)
         && COMMANDS_WITH_ONE_COMMIT.contains(command.getClass().getSimpleName());
   }
 }

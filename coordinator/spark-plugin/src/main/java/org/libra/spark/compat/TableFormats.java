@@ -22,11 +22,11 @@ public final class TableFormats {
 
   private TableFormats() {}
 
-  public static boolean isOfDelta(Object object) {
+  public static boolean isDeltaObject(Object object) {
     return object.getClass().getName().startsWith(DELTA);
   }
 
-  public static boolean isOfIceberg(Object object) {
+  public static boolean isIcebergObject(Object object) {
     return object.getClass().getName().startsWith(ICEBERG);
   }
 
@@ -39,36 +39,38 @@ public final class TableFormats {
 
   /** Returns the table behind an object of Delta; null for all other objects. */
   public static DeltaTable deltaTable(Object object) {
-    if (object == null || !isOfDelta(object)) {
+    if (object == null || !isDeltaObject(object)) {
       return null;
     }
     String type = object.getClass().getSimpleName();
     if (type.startsWith("Clone") && type.endsWith("Source")) {
-      return deltaTable(get(object, "catalogTable"), object);
+      return deltaTable(callGetterChain(object, "catalogTable"), object);
     }
     return switch (type) {
       case "DeltaSink" ->
-          new DeltaTable(get(object, "catalogTable"), get(object, "path").toString());
-      case "DeltaTableV2" -> deltaTable(get(object, "catalogTable"), get(object, "deltaLog"));
+          new DeltaTable(
+              callGetterChain(object, "catalogTable"), callGetterChain(object, "path").toString());
+      case "DeltaTableV2" ->
+          deltaTable(callGetterChain(object, "catalogTable"), callGetterChain(object, "deltaLog"));
       case "DeltaCDFRelation" ->
           deltaTable(
-              get(object, "catalogTableOpt"),
-              get(object, "snapshotWithSchemaMode", "snapshot", "deltaLog"));
+              callGetterChain(object, "catalogTableOpt"),
+              callGetterChain(object, "snapshotWithSchemaMode", "snapshot", "deltaLog"));
       default -> null;
     };
   }
 
   private static DeltaTable deltaTable(Option<CatalogTable> entry, Object log) {
-    return new DeltaTable(entry, get(log, "dataPath").toString());
+    return new DeltaTable(entry, callGetterChain(log, "dataPath").toString());
   }
 
   /** Returns the version that a scan would read now; empty if it does not follow a Delta log. */
-  public static String deltaVersion(FileIndex files) {
+  public static String deltaSnapshotVersion(FileIndex files) {
     if (!files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")) {
       return "";
     }
-    Object snapshot = get(files, "getSnapshot");
-    return get(snapshot, "metadata", "id") + " " + get(snapshot, "version");
+    Object snapshot = callGetterChain(files, "getSnapshot");
+    return callGetterChain(snapshot, "metadata", "id") + " " + callGetterChain(snapshot, "version");
   }
 
   /**
@@ -82,27 +84,29 @@ public final class TableFormats {
    * Returns the Iceberg table that has the data of this table, which may be one of its branches or
    * metadata tables. Null for other formats.
    */
-  public static IcebergTable icebergTable(Table table) {
+  public static IcebergTable baseIcebergTable(Table table) {
     if (table == null || !table.getClass().getName().startsWith(ICEBERG + "spark.source.")) {
       return null;
     }
     Object base =
         table.getClass().getSimpleName().equals("SparkChangelogTable")
             ? privateField(table, "table")
-            : get(table, "table");
+            : callGetterChain(table, "table");
     for (Class<?> type = base.getClass(); type != null; type = type.getSuperclass()) {
       if (type.getName().equals(ICEBERG + "BaseMetadataTable")) {
-        base = get(base, "table");
+        base = callGetterChain(base, "table");
       }
     }
-    return new IcebergTable(get(base, "name"), get(base, "properties"));
+    return new IcebergTable(callGetterChain(base, "name"), callGetterChain(base, "properties"));
   }
 
   /** Returns the folder that an identifier of Iceberg names; null if it is a name in a catalog. */
   public static String icebergFolder(Identifier identifier) {
     boolean isPath = identifier.getClass().getName().equals(ICEBERG + "spark.PathIdentifier");
     // A branch or a metadata table can follow the folder.
-    return isPath ? get(identifier, "location").toString().replaceFirst("#[^#]+\\z", "") : null;
+    return isPath
+        ? callGetterChain(identifier, "location").toString().replaceFirst("#[^#]+\\z", "")
+        : null;
   }
 
   /** Returns the properties of a view. Its class differs between versions of Spark. */
@@ -110,26 +114,26 @@ public final class TableFormats {
     try {
       Object found =
           catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
-      return get(found, "properties");
+      return callGetterChain(found, "properties");
     } catch (ReflectiveOperationException dropped) {
       return Map.of();
     }
   }
 
   /** Returns whether this is Spark's wrapper around a Java function of Iceberg. */
-  public static boolean wrapsFunctionOfIceberg(Object function) {
+  public static boolean isIcebergFunctionWrapper(Object function) {
     Field[] captured = function.getClass().getDeclaredFields();
     if (!function.getClass().getName().startsWith("org.apache.spark.sql.")
         || captured.length != 1) {
       return false;
     }
     Object wrapped = privateField(function, captured[0].getName());
-    return wrapped != null && isOfIceberg(wrapped);
+    return wrapped != null && isIcebergObject(wrapped);
   }
 
   /** Adds an entry to the summary of each Iceberg snapshot that this thread will write. */
   @SuppressWarnings("unchecked")
-  public static void addToIcebergCommits(String key, String value) {
+  public static void setIcebergSnapshotProperty(String key, String value) {
     try {
       ClassLoader loader = Utils.getContextOrSparkClassLoader();
       // Iceberg's public method takes the commit as a function, but a rule returns before it.
@@ -150,7 +154,7 @@ public final class TableFormats {
 
   /** Calls methods without parameters, each on the result of the one before. */
   @SuppressWarnings("unchecked")
-  public static <T> T get(Object object, String... methods) {
+  public static <T> T callGetterChain(Object object, String... methods) {
     Object value = object;
     try {
       for (String method : methods) {

@@ -27,13 +27,13 @@ public final class DeltaCommits {
   private DeltaCommits() {}
 
   /** Runs before Delta writes a file of a table's log. Returns what must run afterwards. */
-  public static Consumer<Throwable> beforeWrite(Path file) {
+  public static Consumer<Throwable> beginLogFileWrite(Path file) {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
       return afterWrite(() -> {}, () -> {});
     }
     Runnable release = () -> {};
     try {
-      String name = Folders.registryName(file.getParent()) + file.getName();
+      String name = Folders.nameInRegistry(file.getParent()) + file.getName();
       if (!SAFE_FILES.matcher(name).matches()) {
         ClusterLock lock = ClusterLock.take(name, true, null, null);
         release = lock::close;

@@ -117,9 +117,9 @@ public final class BatchLog {
   }
 
   private void send(int node, String url) throws IOException, InterruptedException {
-    long since = Clock.now();
+    long since = Clock.monotonicMillis();
     try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
-      while (Clock.now() - since < TURN_MS) {
+      while (Clock.monotonicMillis() - since < TURN_MS) {
         long offset = stored.getOrDefault(node, 0L);
         int length = (int) Math.min(chunk.length, bytesToReplicate() - offset);
         if (length <= 0) {

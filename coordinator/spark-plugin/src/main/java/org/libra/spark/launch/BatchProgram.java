@@ -113,7 +113,8 @@ public final class BatchProgram {
    * Writes Spark's settings into a file that only this user can read. They can contain secrets, and
    * command lines are visible to all users.
    */
-  public static Path writeConf(Path folder, Map<String, String> settings) throws IOException {
+  public static Path writeSparkConfFile(Path folder, Map<String, String> settings)
+      throws IOException {
     Properties conf = new Properties();
     conf.putAll(settings);
     Path file = folder.resolve("conf");
@@ -206,7 +207,7 @@ public final class BatchProgram {
    * Waits until all processes of the program have ended. Returns the exit code, which is 128 + n
    * after signal n, or {@link #UNKNOWN_EXIT_CODE}.
    */
-  public int await() {
+  public int waitFor() {
     int exitCode = awaitExitCode();
     // Python processes can outlive the program's JVM, so they are ended here.
     terminate();
@@ -223,8 +224,8 @@ public final class BatchProgram {
       if (process() != null) {
         goneSince = 0;
       } else if (goneSince == 0) {
-        goneSince = Clock.now();
-      } else if (Clock.now() - goneSince
+        goneSince = Clock.monotonicMillis();
+      } else if (Clock.monotonicMillis() - goneSince
           > (hasBegun() ? EXIT_CODE_WITHIN_MS : PROCESS_ID_WITHIN_MS)) {
         return UNKNOWN_EXIT_CODE;
       }
@@ -275,8 +276,8 @@ public final class BatchProgram {
     LOG.info("ending {} processes of the batch", all.size());
     // Signal every process, because Spark does not forward SIGTERM to Python.
     all.forEach(ProcessHandle::destroy);
-    long until = Clock.now() + END_WITHIN_MS;
-    while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.now() < until) {
+    long until = Clock.monotonicMillis() + END_WITHIN_MS;
+    while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.monotonicMillis() < until) {
       Clock.sleep(POLL_MS);
     }
     Stream.concat(all.stream(), processes().stream()).forEach(ProcessHandle::destroyForcibly);
@@ -338,7 +339,7 @@ public final class BatchProgram {
     private Clock() {}
 
     /** Returns the time in milliseconds, from an arbitrary start. */
-    public static long now() {
+    public static long monotonicMillis() {
       return TimeUnit.NANOSECONDS.toMillis(System.nanoTime());
     }
 

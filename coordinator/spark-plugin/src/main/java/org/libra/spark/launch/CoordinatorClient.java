@@ -170,7 +170,7 @@ public final class CoordinatorClient {
         client.sendAsync(request(url).GET().build(), toFile);
     try {
       long length = 0;
-      long since = Clock.now();
+      long since = Clock.monotonicMillis();
       while (!isStopped.getAsBoolean()) {
         try {
           return response.get(LOOK_MS, TimeUnit.MILLISECONDS).statusCode();
@@ -178,8 +178,8 @@ public final class CoordinatorClient {
           long next = file.toFile().length();
           if (next != length) {
             length = next;
-            since = Clock.now();
-          } else if (Clock.now() - since > maxSilence.toMillis()) {
+            since = Clock.monotonicMillis();
+          } else if (Clock.monotonicMillis() - since > maxSilence.toMillis()) {
             throw new IOException(
                 url + ": nothing has arrived for " + maxSilence.toSeconds() + " s", notComplete);
           }

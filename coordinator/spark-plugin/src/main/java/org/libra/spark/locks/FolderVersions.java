@@ -6,7 +6,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.NavigableMap;
 import java.util.TreeMap;
-import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
  * This process's copy of the versions that the registry has for folders. Each name of a folder ends
@@ -36,7 +36,7 @@ public final class FolderVersions {
     return latest;
   }
 
-  void update(Answer answer) {
+  void update(RegistryResponse answer) {
     long now = System.nanoTime();
     long known = latest;
     answer

@@ -13,7 +13,8 @@ public final class LockMessages {
    * @param sequence rises with each change
    * @param knownVersion the highest version of a folder that this process knows
    */
-  public record Report(String process, long sequence, List<Lock> locks, long knownVersion) {}
+  public record ProcessReport(
+      String process, long sequence, List<RequestedLock> locks, long knownVersion) {}
 
   /**
    * One lock of a report.
@@ -23,7 +24,7 @@ public final class LockMessages {
    * @param changes the folders that get a new version when the lock ends
    * @param ticket the queue number with which this process got the lock; 0 while it waits
    */
-  public record Lock(
+  public record RequestedLock(
       long id,
       String name,
       boolean isExclusive,
@@ -40,7 +41,7 @@ public final class LockMessages {
    * @param versionFloor no folder has a lower version
    * @param changing the folders whose files change now
    */
-  public record Answer(
+  public record RegistryResponse(
       String registryId,
       String process,
       long sequence,

@@ -77,25 +77,25 @@ public final class Protocol {
   public static final String SESSION_CHANGES_KEY_PREFIX = "libra.session/";
 
   /**
-   * The leader sets this key to a {@link LockMessages.Answer}, and gets the next {@link
-   * LockMessages.Report} within two seconds.
+   * The leader sets this key to a {@link LockMessages.RegistryResponse}, and gets the next {@link
+   * LockMessages.ProcessReport} within two seconds.
    */
-  public static final String LOCKS_KEY = "libra.locks";
+  public static final String LOCK_EXCHANGE_KEY = "libra.locks";
 
   /** Reading this key returns a list of {@link PromiseReport}. */
   public static final String PROMISES_KEY = "libra.promises";
 
   /**
-   * The prefix of the key that returns a {@link StoppedWrite}, or null. {@code SESSION/OPERATION}
-   * follows.
+   * The prefix of the key that returns a {@link CancelledWriteStatus}, or null. {@code
+   * SESSION/OPERATION} follows.
    */
-  public static final String STOPPED_WRITE_KEY_PREFIX = "libra.stopped-write/";
+  public static final String CANCELLED_WRITE_STATUS_KEY_PREFIX = "libra.stopped-write/";
 
   /**
    * The gRPC header that says where a statement takes its locks: {@code registry:ID} or {@code
    * files:ID}.
    */
-  public static final String LOCKS_HEADER = "libra-locks";
+  public static final String LOCK_STORAGE_HEADER = "libra-locks";
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the
@@ -128,7 +128,7 @@ public final class Protocol {
    * The gRPC header that makes an Interrupt request cancel the operation's Spark jobs, instead of
    * interrupting its thread.
    */
-  public static final String CANCEL_JOBS_HEADER = "libra-cancel-jobs";
+  public static final String CANCEL_JOBS_ONLY_HEADER = "libra-cancel-jobs";
 
   private Protocol() {}
 }

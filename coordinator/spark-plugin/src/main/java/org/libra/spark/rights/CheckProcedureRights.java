@@ -59,13 +59,14 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
   public LogicalPlan apply(LogicalPlan plan) {
     Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
-    addCalls(plan, needs, session);
+    addRightsForProcedureCalls(plan, needs, session);
     RightsCheck.recordAndCheck(needs, grants);
     return plan;
   }
 
   /** Adds the rights for the calls in a plan that is not analyzed yet. */
-  public static void addCalls(LogicalPlan plan, RequiredRights needs, SparkSession session) {
+  public static void addRightsForProcedureCalls(
+      LogicalPlan plan, RequiredRights needs, SparkSession session) {
     plan.foreach(
         node -> {
           if (node instanceof Call call && !call.procedure().resolved()) {

@@ -58,7 +58,7 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
             needs.add(node, caller);
           } else if (node.getClass().getSimpleName().equals("CloneTableStatement")) {
             // In other catalogs than Spark's own, Delta creates the clone during analysis.
-            UnresolvedRelation clone = TableFormats.get(node, "target");
+            UnresolvedRelation clone = TableFormats.callGetterChain(node, "target");
             needs.addCreation(CollectionConverters.asJava(clone.multipartIdentifier()), caller);
           }
           return null;
@@ -68,7 +68,7 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
     RequiredRight code = new RequiredRight(caller, Right.CODE, Securable.ALL_CODE);
     if (grants.requiresRightsCheck(caller)
         && !grants.allows(code)
-        && (followsRedirects(plan) || (mayReadOrRunCode(plan) && CallStack.isInTableFormat()))) {
+        && (followsRedirects(plan) || (mayReadOrRunCode(plan) && CallStack.isInDeltaOrIceberg()))) {
       RightsCheck.refuse(List.of(code), grants, caller);
     }
     return plan;

@@ -55,7 +55,7 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
       return views.copy(filtered(schema), views.pattern(), views.output());
     }
     if (plan.nodeName().equals("ShowIcebergViews")
-        && TableFormats.get(plan, "namespace") instanceof ResolvedNamespace schema) {
+        && TableFormats.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
       return CaseClass.copy(plan, "namespace", filtered(schema));
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {

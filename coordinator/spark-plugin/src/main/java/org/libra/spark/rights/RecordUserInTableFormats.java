@@ -21,7 +21,7 @@ import scala.collection.immutable.Map;
 /** Names the user in the commits of Delta and Iceberg, and as the owner of Iceberg's views. */
 public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
   /** The setting with the name of a batch's user. */
-  public static final String BATCH_USER = "spark.libra.user";
+  public static final String BATCH_USER_KEY = "spark.libra.user";
 
   /** Iceberg gives this property to a Hive metastore as the owner. */
   private static final String METASTORE_OWNER = "hive.metastore.table.owner";
@@ -37,7 +37,7 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
    * userMetadata}. The setting is a variable, because several users can write in one session at the
    * same time.
    */
-  public static void configure(SparkConf conf) {
+  public static void configureDeltaUserMetadata(SparkConf conf) {
     if (conf.get("spark.sql.extensions", "").contains("io.delta.")) {
       conf.setIfMissing("spark.databricks.delta.commitInfo.userMetadata", "${libra:user}");
     }
@@ -48,7 +48,7 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
     // The constructor cannot do this: it runs while Spark builds the session's state.
     session.sessionState().conf().reader().bind("libra", key -> Option.apply(user()));
     if (plan.exists(RecordUserInTableFormats::mayCommit)) {
-      TableFormats.addToIcebergCommits("libra.user", user());
+      TableFormats.setIcebergSnapshotProperty("libra.user", user());
     }
     return plan.nodeName().equals("CreateIcebergView") ? withOwner(plan) : plan;
   }
@@ -63,18 +63,18 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
   /** Spark's current user will not do: {@link KeepOwnerOnReplace} sets it to a table's owner. */
   private String user() {
     String caller = Caller.current().name();
-    return caller.isEmpty() ? session.sparkContext().conf().get(BATCH_USER, "") : caller;
+    return caller.isEmpty() ? session.sparkContext().conf().get(BATCH_USER_KEY, "") : caller;
   }
 
   @SuppressWarnings("unchecked")
   private LogicalPlan withOwner(LogicalPlan create) {
-    ResolvedIdentifier view = TableFormats.get(create, "child");
+    ResolvedIdentifier view = TableFormats.callGetterChain(create, "child");
     String kept =
         KeepOwnerOnReplace.wouldGainRights()
             ? null
             : TableObjects.ownerOfView((ViewCatalog) view.catalog(), view.identifier());
     String owner = kept == null ? user() : kept;
-    Map<String, String> properties = TableFormats.get(create, "properties");
+    Map<String, String> properties = TableFormats.callGetterChain(create, "properties");
     for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) {
       properties = properties.updated(key, owner);
     }

@@ -285,9 +285,10 @@ public final class RequiredRights {
 
   private void addCode(Object node, Caller caller) {
     // The views of create_changelog_view contain a function of Iceberg.
-    boolean isOfIceberg =
-        node instanceof MapPartitions map && TableFormats.wrapsFunctionOfIceberg(map.func());
-    if (!isOfIceberg && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
+    boolean isIcebergObject =
+        node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
+    if (!isIcebergObject
+        && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
@@ -384,7 +385,7 @@ public final class RequiredRights {
           source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
           caller);
       options(save.options(), caller);
-      if (TableFormats.isOfDelta(source) && save.options().contains("path")) {
+      if (TableFormats.isDeltaObject(source) && save.options().contains("path")) {
         recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY);
       }
     } else if (command instanceof SetViewProperties set) {
@@ -406,13 +407,13 @@ public final class RequiredRights {
   private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
     switch (name) {
       case "DeleteCommand", "MergeIntoCommand", "UpdateCommand" -> {
-        add(TableFormats.<LogicalPlan>get(command, "target"), caller);
+        add(TableFormats.<LogicalPlan>callGetterChain(command, "target"), caller);
         return false;
       }
       case "VacuumTableCommand" -> {
         // Delta resolves an inventory only while the command runs.
-        if (TableFormats.<Boolean>get(command, "inventoryQuery", "isDefined")
-            || TableFormats.<Boolean>get(command, "inventoryTable", "isDefined")) {
+        if (TableFormats.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
+            || TableFormats.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
           need(Right.CODE, Securable.ALL_CODE, caller);
         }
         return false;
@@ -420,30 +421,30 @@ public final class RequiredRights {
       case "CloneTableCommand" -> {
         // The CreateDeltaTableCommand around it has the target.
         table(
-            TableFormats.deltaTable(TableFormats.get(command, "sourceTable")),
+            TableFormats.deltaTable(TableFormats.callGetterChain(command, "sourceTable")),
             Right.SELECT,
             caller);
       }
       case "CreateDeltaTableCommand" -> {
-        CatalogTable table = TableFormats.get(command, "table");
+        CatalogTable table = TableFormats.callGetterChain(command, "table");
         if (table.tableType() != CatalogTableType.MANAGED()) {
           path(new Path(table.location()).toString(), caller);
         }
-        if (!TableFormats.<Boolean>get(command, "tableByPath")) {
+        if (!TableFormats.<Boolean>callGetterChain(command, "tableByPath")) {
           identifier(table.identifier(), demand, "", caller);
         }
-        element("query", TableFormats.get(command, "query"), demand, caller);
+        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
       }
       case "DeltaInsertReplaceOnOrUsingCommand" -> {
         TableFormats.DeltaTable table =
-            TableFormats.deltaTable(TableFormats.get(command, "deltaTable"));
+            TableFormats.deltaTable(TableFormats.callGetterChain(command, "deltaTable"));
         table(table, Right.MODIFY, caller);
         table(table, Right.SELECT, caller);
-        element("query", TableFormats.get(command, "query"), demand, caller);
+        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
       }
       case "ConvertToDeltaCommand" -> {
         // Delta takes the table of Spark's own catalog, also if a temporary view has its name.
-        TableIdentifier table = TableFormats.get(command, "tableIdentifier");
+        TableIdentifier table = TableFormats.callGetterChain(command, "tableIdentifier");
         String current =
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
@@ -478,9 +479,10 @@ public final class RequiredRights {
     List<String> name = CollectionConverters.asJava(rename.newName());
     LogicalPlan table = rename.child();
     if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
-      CatalogPlugin catalog = TableFormats.get(table, "catalog");
+      CatalogPlugin catalog = TableFormats.callGetterChain(table, "catalog");
       Securable old =
-          Securable.table(catalog, TableFormats.get(table, "identifier"), null).parent();
+          Securable.table(catalog, TableFormats.callGetterChain(table, "identifier"), null)
+              .parent();
       List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
       if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) {
         schema.add(0, catalog.name());
@@ -606,12 +608,12 @@ public final class RequiredRights {
           caller);
     } else if (isViewOfIceberg(target)) {
       named(
-          TableFormats.<CatalogPlugin>get(target, "catalog"),
-          TableFormats.get(target, "identifier"),
+          TableFormats.<CatalogPlugin>callGetterChain(target, "catalog"),
+          TableFormats.callGetterChain(target, "identifier"),
           demand,
           caller);
     } else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
-      path(TableFormats.get(target, "path"), caller);
+      path(TableFormats.callGetterChain(target, "path"), caller);
     } else if (target instanceof ResolvedIdentifier identifier) {
       named(identifier.catalog(), identifier.identifier(), demand, caller);
     } else if (target instanceof ResolvedPersistentView view) {
@@ -793,7 +795,7 @@ public final class RequiredRights {
   private void recordTableIn(String folder, Right right) {
     // The plans of a format are many, and are not in the history.
     CatalogTable table =
-        CallStack.isInTableFormat() ? null : TableObjects.inFolder(folder, catalog());
+        CallStack.isInDeltaOrIceberg() ? null : TableObjects.inFolder(folder, catalog());
     if (table != null) {
       (right == Right.SELECT ? reads : writes).add(named(table.identifier(), null));
     }
@@ -811,7 +813,7 @@ public final class RequiredRights {
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), right, caller);
     } else if (!(relation.relation() instanceof HadoopFsRelation files
-        && TableFormats.isOfDelta(files.location()))) {
+        && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);
     } else if (!relation.isStreaming()) {
       // A micro-batch may lack the name of its table. The stream was checked when it began.

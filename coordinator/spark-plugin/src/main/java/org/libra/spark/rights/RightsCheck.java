@@ -83,7 +83,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     recordAndCheck(needs, grants);
     if (Caller.current().retriedAfterServerLoss()
         && needs.runsCode()
-        && !CallStack.isInTableFormat()
+        && !CallStack.isInDeltaOrIceberg()
         && !Boolean.parseBoolean(session.conf().get(REPEAT_CODE, "false"))) {
       throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
     }
@@ -94,13 +94,13 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * Returns a strategy that plans nothing, but checks the subquery of a {@code TIMESTAMP AS OF}.
    * Spark 4.1 runs it during analysis, and shows it only to the planner.
    */
-  public static SparkStrategy ofTimeTravel(SparkSession session) {
+  public static SparkStrategy timeTravelCheckStrategy(SparkSession session) {
     return new SparkStrategy() {
       @Override
       public Seq<SparkPlan> apply(LogicalPlan plan) {
         if (plan instanceof ReturnAnswer
             && Grants.current().requiresRightsCheck(Caller.current())
-            && CallStack.isInTimeTravel()) {
+            && CallStack.isInTimeTravelSubquery()) {
           checkAnalyzedPlan(plan, session);
         }
         return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
@@ -110,7 +110,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   /** Records the tables for the history, and refuses the user's own plan if rights are missing. */
   static void recordAndCheck(RequiredRights needs, Grants grants) {
-    if (needs.hasTables() && !CallStack.isInTableFormat()) {
+    if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
       OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
     }
     refuse(needs, grants);
@@ -143,9 +143,9 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
-        && !CallStack.isInTableFormat()
+        && !CallStack.isInDeltaOrIceberg()
         // The subquery of a time travel is gone from the plan that is checked as a whole.
-        && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravel())
+        && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravelSubquery())
         && !RefreshStaleCacheEntries.isRebuilding()) {
       refuse(missing, grants, caller);
     }
@@ -179,7 +179,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * Checks the rights for actions that Spark's analyzer never sees, such as uploading a jar. If a
    * right is missing and enforced, this ends the call and returns true.
    */
-  public static boolean closeIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
+  public static boolean failCallIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
     if (!grants.requiresRightsCheck(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
       return false;
@@ -191,7 +191,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     }
     OperationTracker.recordMissingRights(missing);
     if (grants.isEnforcedFor(caller)) {
-      Errors.closeCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+      Errors.failCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
     }
     return grants.isEnforcedFor(caller);
   }
@@ -295,6 +295,6 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * For example, CREATE TABLE AS runs a nested INSERT.
    */
   private static boolean isPartOfCommand() {
-    return CallStack.isInCommand(name -> CommandRights.of(name) != null);
+    return CallStack.isInCommandProcedureOrRefresh(name -> CommandRights.of(name) != null);
   }
 }

@@ -40,7 +40,7 @@ final class TableObjects {
     if (folder != null) {
       return Securable.path(folder);
     }
-    TableFormats.IcebergTable iceberg = TableFormats.icebergTable(table);
+    TableFormats.IcebergTable iceberg = TableFormats.baseIcebergTable(table);
     if (iceberg == null) {
       String owner = table == null ? null : table.properties().get(TableCatalog.PROP_OWNER);
       return Securable.table(catalog, name, owner);
@@ -55,7 +55,7 @@ final class TableObjects {
 
   /** Returns the folder that a name stands for; null if it is an ordinary name. */
   static String folder(CatalogPlugin catalog, Identifier name) {
-    if (TableFormats.isOfIceberg(catalog)) {
+    if (TableFormats.isIcebergObject(catalog)) {
       return TableFormats.icebergFolder(name);
     }
     boolean isPath =
@@ -71,14 +71,14 @@ final class TableObjects {
   static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
     return catalog.name().equals("spark_catalog")
         && name.namespace().length == 1
-        && (!TableFormats.isOfIceberg(catalog)
+        && (!TableFormats.isIcebergObject(catalog)
             || metastore.tableExists(
                 new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
   }
 
   /** Iceberg keeps the owner in a property. The metastore only knows the user that runs Spark. */
   static String owner(CatalogTable table) {
-    return isOfIceberg(table)
+    return isIcebergObject(table)
         ? table.properties().getOrElse(TableCatalog.PROP_OWNER, table::owner)
         : table.owner();
   }
@@ -88,11 +88,12 @@ final class TableObjects {
     // Users can write the property, and Iceberg keeps the metastore's owner when another user
     // replaces the view. So neither counts alone.
     boolean isCertain =
-        !isOfIceberg(view) || view.properties().get(TableCatalog.PROP_OWNER).contains(view.owner());
+        !isIcebergObject(view)
+            || view.properties().get(TableCatalog.PROP_OWNER).contains(view.owner());
     return isCertain ? view.owner() : null;
   }
 
-  private static boolean isOfIceberg(CatalogTable table) {
+  private static boolean isIcebergObject(CatalogTable table) {
     return table
         .properties()
         .get("table_type")

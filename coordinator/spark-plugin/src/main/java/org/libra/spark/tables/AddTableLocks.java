@@ -91,11 +91,11 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     boolean beginsWithJob =
         command instanceof V1WriteCommand
             || command instanceof CreateDataSourceTableAsSelectCommand;
-    if (!beginsWithJob || !TableSettings.commitsWrites()) {
+    if (!beginsWithJob || !TableSettings.usesLibraCommitProtocol()) {
       locked.publishesAtOnce();
     }
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
-      if (!TableSettings.commitsWrites()) {
+      if (!TableSettings.usesLibraCommitProtocol()) {
         locked.changes(insert.outputPath());
       }
       if (insert.catalogTable().isDefined()) {
@@ -178,7 +178,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     Path folder = new Path(table.location());
     for (LogicalPlan node : PlanRewrite.allNodes(query)) {
       FileIndex list = RefreshFileLists.listOf(node);
-      if (list != null && list.rootPaths().exists(root -> Folders.contains(folder, root))) {
+      if (list != null && list.rootPaths().exists(root -> Folders.isSameOrAncestor(folder, root))) {
         throw Errors.throwUnchecked(
             (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
       }

@@ -5,26 +5,26 @@ import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.LockWaits;
-import org.libra.spark.locks.LockPlace;
-import org.libra.spark.locks.RegistryClient;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
 import org.libra.spark.usage.OperationTracker;
 
 /**
  * A lock among all Spark servers and batches. It is taken in this process first, then in Libra's
- * registry, and then in files if the {@link LockPlace} has some.
+ * registry, and then in files if the {@link LockStorage} has some.
  *
  * <p>A process that stands still loses the lock, unless it has called {@link #beginPublishing}.
  */
 public final class ClusterLock implements AutoCloseable {
-  private static final TableLocks IN_PROCESS = new TableLocks();
+  private static final InProcessLocks IN_PROCESS = new InProcessLocks();
 
-  private final LockPlace place;
-  private TableLocks.Handle inProcess;
+  private final LockStorage storage;
+  private InProcessLocks.Handle inProcess;
   private FileSystemLock inFiles;
-  private RegistryClient.Lock inRegistry;
+  private LockRegistryClient.Lock inRegistry;
 
-  private ClusterLock(LockPlace place) {
-    this.place = place;
+  private ClusterLock(LockStorage storage) {
+    this.storage = storage;
   }
 
   /**
@@ -36,7 +36,7 @@ public final class ClusterLock implements AutoCloseable {
   public static ClusterLock take(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
       throws IOException {
-    return take(name, isExclusive, lockFolder, conf, LockPlace.current());
+    return take(name, isExclusive, lockFolder, conf, LockStorage.current());
   }
 
   /**
@@ -44,7 +44,7 @@ public final class ClusterLock implements AutoCloseable {
    * catalog.
    */
   static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
-    return take(name, isExclusive, null, null, new LockPlace(null, false));
+    return take(name, isExclusive, null, null, new LockStorage(null, false));
   }
 
   private static ClusterLock take(
@@ -52,11 +52,11 @@ public final class ClusterLock implements AutoCloseable {
       boolean isExclusive,
       Supplier<Path> lockFolder,
       Configuration conf,
-      LockPlace place)
+      LockStorage storage)
       throws IOException {
-    ClusterLock lock = new ClusterLock(place);
+    ClusterLock lock = new ClusterLock(storage);
     try {
-      LockWaits.await(() -> lock.acquire(name, isExclusive, lockFolder, conf));
+      LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, lockFolder, conf));
       return lock;
     } catch (Throwable error) {
       lock.close();
@@ -68,18 +68,18 @@ public final class ClusterLock implements AutoCloseable {
   private void acquire(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
       throws IOException, InterruptedException {
-    TableLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
+    InProcessLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
     handle.take();
     inProcess = handle;
-    if (place.registry() != null) {
-      inRegistry = place.registry().request(name, isExclusive);
+    if (storage.registry() != null) {
+      inRegistry = storage.registry().requestLock(name, isExclusive);
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(name, inRegistry::waitsFor)) {
-        inRegistry.awaitGrant();
+        inRegistry.awaitAcquired();
       }
     }
     // Files come last. A waiter there would take a paused owner's lock away, even in its commit.
-    if (place.hasFiles() && lockFolder != null) {
+    if (storage.hasFiles() && lockFolder != null) {
       Path folder = lockFolder.get();
       inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
     }
@@ -93,7 +93,7 @@ public final class ClusterLock implements AutoCloseable {
    */
   public void beginPublishing() throws IOException {
     if (inRegistry != null) {
-      LockWaits.await(inRegistry::beginPublishing);
+      LockWaits.awaitCancellably(inRegistry::beginPublishing);
     }
     checkStillHeld();
   }

@@ -16,7 +16,7 @@ import org.libra.spark.compat.SparkClasses;
 /** Knows Hadoop's committers: the classes that move the files of a job into their table. */
 public final class Committers {
   /** The setting that names the committer of a job. */
-  public static final String CLASS_SETTING = "spark.sql.sources.outputCommitterClass";
+  public static final String COMMITTER_CLASS_KEY = "spark.sql.sources.outputCommitterClass";
 
   private static final String S3A_PACKAGE = "org.apache.hadoop.fs.s3a.commit.";
 
@@ -35,7 +35,7 @@ public final class Committers {
    * @param replacesPartitions whether the job is a dynamic overwrite, which the committers of s3a
    *     cannot do
    */
-  public static OutputCommitter ofObjectStore(
+  public static OutputCommitter createCloudCommitter(
       Path table, TaskAttemptContext context, boolean replacesPartitions) throws IOException {
     Configuration conf = context.getConfiguration();
     // By default, a job that ends aborts the uploads of all jobs that write its table.
@@ -47,14 +47,14 @@ public final class Committers {
     conf.set(
         PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS,
         FileOutputCommitterFactory.class.getName());
-    if (BINDING.equals(conf.get(CLASS_SETTING))) {
-      conf.set(CLASS_SETTING, ParquetOutputCommitter.class.getName());
+    if (BINDING.equals(conf.get(COMMITTER_CLASS_KEY))) {
+      conf.set(COMMITTER_CLASS_KEY, ParquetOutputCommitter.class.getName());
     }
     return null;
   }
 
   /** Returns whether this committer is known to show no file before its job commits. */
-  public static boolean isKnown(String name) {
+  public static boolean isKnownToHideUncommittedFiles(String name) {
     return SparkClasses.FILE_COMMITTERS.contains(name)
         || (TableSettings.usesCloudCommitters()
             && (name.startsWith(S3A_PACKAGE) || name.equals(BINDING)));
@@ -64,11 +64,11 @@ public final class Committers {
    * Notes that a job has used a committer that the plug-in does not know, so that operators hear of
    * it.
    */
-  public static void noteUnknown(String name) {
+  public static void recordUnknownCommitter(String name) {
     UNKNOWN_IN_USE.add(name);
   }
 
-  public static Set<String> unknownInUse() {
+  public static Set<String> unknownCommittersUsed() {
     return Set.copyOf(UNKNOWN_IN_USE);
   }
 }

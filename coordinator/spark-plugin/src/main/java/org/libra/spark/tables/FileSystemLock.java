@@ -113,7 +113,7 @@ public final class FileSystemLock {
     // Put the operation id into the lock file's name, so that waiting statements can report which
     // operation blocks them. The id is empty in a batch program.
     String name =
-        (isExclusive ? EXCLUSIVE : SHARED) + DriverContext.requestId() + OPERATION_END + id;
+        (isExclusive ? EXCLUSIVE : SHARED) + DriverContext.clientOperationId() + OPERATION_END + id;
     Path choosing = new Path(folder, CHOOSING + name);
     ticket = choosing;
     Folders.createEmptyFile(fs, choosing);

@@ -33,7 +33,7 @@ public final class Folders {
    * Returns the name of a folder in Libra's registry. It ends with a slash, and is the same for the
    * usual ways to write the path.
    */
-  public static String registryName(Path folder) throws IOException {
+  public static String nameInRegistry(Path folder) throws IOException {
     URI uri = folder.toUri();
     String scheme = Objects.requireNonNullElse(uri.getScheme(), "file").toLowerCase(Locale.ROOT);
     String host =
@@ -92,8 +92,8 @@ public final class Folders {
   }
 
   /** Returns whether the path is the folder itself, or lies somewhere below it. */
-  public static boolean contains(Path folder, Path path) {
-    return path != null && (path.equals(folder) || contains(folder, path.getParent()));
+  public static boolean isSameOrAncestor(Path folder, Path path) {
+    return path != null && (path.equals(folder) || isSameOrAncestor(folder, path.getParent()));
   }
 
   /**

@@ -31,8 +31,9 @@ public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
   private static final Logger LOG = LoggerFactory.getLogger(IgnoreCommitProtocolSetting.class);
   private static final Map<String, String> DEFAULTS =
       Map.of(
-          TableSettings.COMMIT_PROTOCOL, SQLConf.FILE_COMMIT_PROTOCOL_CLASS().defaultValueString(),
-          TableSettings.STREAM_COMMIT_PROTOCOL,
+          TableSettings.COMMIT_PROTOCOL_KEY,
+              SQLConf.FILE_COMMIT_PROTOCOL_CLASS().defaultValueString(),
+          TableSettings.STREAM_COMMIT_PROTOCOL_KEY,
               SQLConf.STREAMING_FILE_COMMIT_PROTOCOL_CLASS().defaultValueString());
   private static final String NOTE =
       "ignored: all sessions use the server's commit protocol, so that no write loses rows";
@@ -40,8 +41,8 @@ public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
   static boolean isSparksDefault(String key, String value) {
     return value.strip().equals(DEFAULTS.get(key))
         || (TableSettings.usesCloudCommitters()
-            && key.equals(TableSettings.COMMIT_PROTOCOL)
-            && value.strip().equals(TableSettings.CLOUD_PROTOCOL));
+            && key.equals(TableSettings.COMMIT_PROTOCOL_KEY)
+            && value.strip().equals(TableSettings.CLOUD_COMMIT_PROTOCOL_CLASS));
   }
 
   /**
@@ -50,8 +51,9 @@ public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
    */
   static void undo(SparkSession session) {
     SQLConf conf = session.sessionState().conf();
-    String key = TableSettings.COMMIT_PROTOCOL;
-    if (TableSettings.commitsWrites() && isSparksDefault(key, conf.fileCommitProtocolClass())) {
+    String key = TableSettings.COMMIT_PROTOCOL_KEY;
+    if (TableSettings.usesLibraCommitProtocol()
+        && isSparksDefault(key, conf.fileCommitProtocolClass())) {
       LOG.warn("{} is {}", key, NOTE);
       conf.setConfString(key, TableSettings.commitProtocol());
     }

@@ -34,7 +34,7 @@ public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    String operation = DriverContext.requestId();
+    String operation = DriverContext.clientOperationId();
     if (operation.isEmpty() || !operation.equals(lastOperation)) {
       SessionState state = session.sessionState();
       // Spark loads a function and then looks it up, both under the catalog's lock. Take that lock,

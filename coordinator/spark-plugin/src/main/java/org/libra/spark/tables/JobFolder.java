@@ -120,7 +120,7 @@ public final class JobFolder {
    * Deletes this job's folder and abandoned folders of other jobs. Also deletes {@code _temporary}
    * if it is then empty.
    */
-  public void remove() throws IOException {
+  public void deleteOwnAndAbandonedFolders() throws IOException {
     Path all = path.getParent();
     long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
     for (FileStatus other : Folders.list(fs, all)) {
@@ -142,13 +142,13 @@ public final class JobFolder {
   public static void deleteCommittedFiles(FileSystem fs, Path folder, Path table)
       throws IOException {
     FileStatus[] entries = Folders.list(fs, folder);
-    if (!Folders.contains(folder, table)
+    if (!Folders.isSameOrAncestor(folder, table)
         && Arrays.stream(entries).noneMatch(JobFolder::isUnfinished)) {
       fs.delete(folder, true);
       return;
     }
     for (FileStatus entry : entries) {
-      if (Folders.contains(entry.getPath(), table)) {
+      if (Folders.isSameOrAncestor(entry.getPath(), table)) {
         deleteCommittedFiles(fs, entry.getPath(), table);
       } else if (!isUnfinished(entry)) {
         fs.delete(entry.getPath(), true);

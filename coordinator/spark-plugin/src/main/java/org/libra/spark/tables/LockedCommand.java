@@ -123,13 +123,13 @@ public final class LockedCommand implements ExternalCommandRunner {
     created.put(table, location);
   }
 
-  /** Records a table that the statement writes, for {@link #checkTablesAreUnchanged}. */
+  /** Records a table that the statement writes, for {@link #checkTablesStillMatchPlan}. */
   void reliesOn(CatalogTable table) {
     assumed.add(table);
   }
 
   /** Throws if the plan's files would no longer fit their table. New columns do no harm. */
-  public void checkTablesAreUnchanged() throws IOException {
+  public void checkTablesStillMatchPlan() throws IOException {
     for (CatalogTable planned : assumed) {
       CatalogTable present = table(planned.identifier(), session);
       int columns = planned.dataSchema().size();
@@ -179,7 +179,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /** Throws if one of this statement's locks is known to be lost. */
-  public void checkLocks() throws IOException {
+  public void checkLocksStillHeld() throws IOException {
     for (ClusterLock lock : held) {
       lock.checkStillHeld();
     }
@@ -236,7 +236,7 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   private void run(Configuration conf) throws IOException {
     if (!needed.isEmpty()) {
-      checkTablesAreUnchanged();
+      checkTablesStillMatchPlan();
     }
     Map<TableIdentifier, Path> folders = folders();
     Set<Path> changed = new HashSet<>(folders.values());
@@ -339,7 +339,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     // The value of a partition can end with a slash, which would make the name that of a folder.
     String name = table.endsWith("/") ? table + "." : table;
     return ClusterLock.take(
-        name, isExclusive, TableSettings.sharesCatalog() ? () -> lockFolder(table) : null, conf);
+        name,
+        isExclusive,
+        TableSettings.usesRemoteMetastore() ? () -> lockFolder(table) : null,
+        conf);
   }
 
   /**

@@ -74,7 +74,7 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
 
   @SuppressWarnings("unchecked")
   private LogicalPlan withOption(InsertIntoHadoopFsRelationCommand write) {
-    if (!TableSettings.commitsWrites() || AddTableLocks.isExplained()) {
+    if (!TableSettings.usesLibraCommitProtocol() || AddTableLocks.isExplained()) {
       return write;
     }
     StringBuilder partitions = new StringBuilder();

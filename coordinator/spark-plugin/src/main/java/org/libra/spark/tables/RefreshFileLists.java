@@ -84,7 +84,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
       // Delta finds its files in its log, for each statement.
-      return TableFormats.isOfDelta(files.location()) ? null : files.location();
+      return TableFormats.isDeltaObject(files.location()) ? null : files.location();
     }
     // A file source appears as a DataSourceV2Relation if its format is not listed in
     // spark.sql.sources.useV1SourceList.
@@ -162,7 +162,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   private void bumpVersionOnRefreshTable(LogicalPlan node) {
     CatalogTable table = tableOf(node);
     // The stack is inspected, because catalog.refreshTable has no node in the plan.
-    if (table != null && TableSettings.keepsFileLists() && CallStack.isInRefreshTable()) {
+    if (table != null && TableSettings.cachesFileLists() && CallStack.isInRefreshTable()) {
       // Others may still know the table at its default location, also if it has moved.
       Set<Path> folders = new HashSet<>();
       folders.add(new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
@@ -202,7 +202,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
    * no request id.
    */
   private static String request() {
-    String id = DriverContext.requestId();
+    String id = DriverContext.clientOperationId();
     return id.isEmpty() ? "" : id + " " + TableVersions.changes();
   }
 

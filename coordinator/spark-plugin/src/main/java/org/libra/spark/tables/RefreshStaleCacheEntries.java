@@ -112,7 +112,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
     // A batch program is calling cache(), so record the state of the source files now. The program
     // may fill the cache through a DataFrame that is already planned, and then this rule does not
     // run again.
-    if (DriverContext.requestId().isEmpty()
+    if (DriverContext.clientOperationId().isEmpty()
         && !isRebuilding()
         && CallStack.isAddingQueryToCache()) {
       WHEN_CACHED.put(plan.canonicalized(), fingerprints(plan));
@@ -180,7 +180,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
         }
       } else if (node instanceof LogicalRelation table
           && table.relation() instanceof HadoopFsRelation files) {
-        fingerprints.add(TableFormats.deltaVersion(files.location()));
+        fingerprints.add(TableFormats.deltaSnapshotVersion(files.location()));
       } else if (node instanceof HiveTableRelation table) {
         fingerprints.add(String.valueOf(hash(table.tableMeta())));
       }

@@ -23,24 +23,24 @@ public final class TableSettings {
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
   /** The setting for the class that moves the files of an INSERT into their table. */
-  public static final String COMMIT_PROTOCOL = "spark.sql.sources.commitProtocolClass";
+  public static final String COMMIT_PROTOCOL_KEY = "spark.sql.sources.commitProtocolClass";
 
-  static final String STREAM_COMMIT_PROTOCOL = "spark.sql.streaming.commitProtocolClass";
+  static final String STREAM_COMMIT_PROTOCOL_KEY = "spark.sql.streaming.commitProtocolClass";
 
   /**
    * The commit protocol for object stores. Spark chooses it by itself if {@code spark-hadoop-cloud}
    * is on the class path.
    */
-  public static final String CLOUD_PROTOCOL =
+  public static final String CLOUD_COMMIT_PROTOCOL_CLASS =
       "org.apache.spark.internal.io.cloud.PathOutputCommitProtocol";
 
   public static final String ICEBERG_PACKAGE = "org.apache.iceberg.spark.";
 
   private static volatile boolean usesCloudCommitters;
   private static volatile String commitProtocol;
-  private static volatile boolean commitsWrites;
-  private static volatile boolean keepsFileLists;
-  private static volatile boolean sharesCatalog;
+  private static volatile boolean usesLibraCommitProtocol;
+  private static volatile boolean cachesFileLists;
+  private static volatile boolean usesRemoteMetastore;
 
   private TableSettings() {}
 
@@ -49,8 +49,8 @@ public final class TableSettings {
    * no session can change.
    */
   public static void registerStaticKeys() {
-    SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL);
-    SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL);
+    SQLConf.registerStaticConfigKey(COMMIT_PROTOCOL_KEY);
+    SQLConf.registerStaticConfigKey(STREAM_COMMIT_PROTOCOL_KEY);
     SQLConf.registerStaticConfigKey(ALL_WRITERS);
   }
 
@@ -59,23 +59,26 @@ public final class TableSettings {
   }
 
   /** Returns whether this server uses the plug-in's commit protocol. */
-  public static boolean commitsWrites() {
-    return commitsWrites;
+  public static boolean usesLibraCommitProtocol() {
+    return usesLibraCommitProtocol;
   }
 
   /** Returns whether a table's file list is cached until the next write to the table. */
-  public static boolean keepsFileLists() {
-    return keepsFileLists;
+  public static boolean cachesFileLists() {
+    return cachesFileLists;
   }
 
   /**
    * Returns whether this server uses a remote Hive metastore, which other Spark servers may share.
    */
-  public static boolean sharesCatalog() {
-    return sharesCatalog;
+  public static boolean usesRemoteMetastore() {
+    return usesRemoteMetastore;
   }
 
-  /** Returns whether the plug-in's commit protocol stands in for {@link #CLOUD_PROTOCOL}. */
+  /**
+   * Returns whether the plug-in's commit protocol stands in for {@link
+   * #CLOUD_COMMIT_PROTOCOL_CLASS}.
+   */
   public static boolean usesCloudCommitters() {
     return usesCloudCommitters;
   }
@@ -92,16 +95,17 @@ public final class TableSettings {
   public static void configure(SparkContext context, Class<?> forWrites, Class<?> forStreams) {
     SparkConf conf = context.conf();
     commitProtocol = forWrites.getName();
-    usesCloudCommitters |= conf.get(COMMIT_PROTOCOL, "").strip().equals(CLOUD_PROTOCOL);
-    replaceDefault(conf, COMMIT_PROTOCOL, commitProtocol);
-    replaceDefault(conf, STREAM_COMMIT_PROTOCOL, forStreams.getName());
-    commitsWrites = conf.get(COMMIT_PROTOCOL).equals(commitProtocol);
-    keepsFileLists = conf.getBoolean(ALL_WRITERS, false) && commitsWrites;
-    if (!keepsFileLists) {
+    usesCloudCommitters |=
+        conf.get(COMMIT_PROTOCOL_KEY, "").strip().equals(CLOUD_COMMIT_PROTOCOL_CLASS);
+    replaceDefault(conf, COMMIT_PROTOCOL_KEY, commitProtocol);
+    replaceDefault(conf, STREAM_COMMIT_PROTOCOL_KEY, forStreams.getName());
+    usesLibraCommitProtocol = conf.get(COMMIT_PROTOCOL_KEY).equals(commitProtocol);
+    cachesFileLists = conf.getBoolean(ALL_WRITERS, false) && usesLibraCommitProtocol;
+    if (!cachesFileLists) {
       conf.setIfMissing(KEPT_FILE_LISTS, "0");
     }
     refreshIcebergTables(conf);
-    sharesCatalog =
+    usesRemoteMetastore =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
   }

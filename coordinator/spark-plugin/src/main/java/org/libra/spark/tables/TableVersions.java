@@ -26,8 +26,8 @@ import org.libra.spark.cancel.LockWaits;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.locks.FolderVersions;
-import org.libra.spark.locks.LockPlace;
-import org.libra.spark.locks.RegistryClient;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -76,25 +76,25 @@ public final class TableVersions {
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
-    LockPlace place = LockPlace.current();
-    if (folder == null || !place.seesAllWriters()) {
+    LockStorage storage = LockStorage.current();
+    if (folder == null || !storage.hasVersionsOfAllWriters()) {
       return null;
     }
     try {
       String name = "";
       long since = 0;
-      if (place.registry() != null) {
+      if (storage.registry() != null) {
         FolderVersions.Version inRegistry =
-            place
+            storage
                 .registry()
-                .versionOf(Folders.registryName(folder), DriverContext.operationStartNanos());
+                .versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
         if (inRegistry == null) {
           return null;
         }
         name = inRegistry.registryId() + "-" + inRegistry.number();
         since = inRegistry.learnedAt();
       }
-      if (place.hasFiles()) {
+      if (storage.hasFiles()) {
         String inFiles = TableVersionFiles.version(folder, session.sessionState().newHadoopConf());
         if (inFiles.isEmpty()) {
           return null;
@@ -122,7 +122,7 @@ public final class TableVersions {
    * table versions are turned off.
    */
   static Path folder(LogicalPlan node) {
-    if (!TableSettings.keepsFileLists()
+    if (!TableSettings.cachesFileLists()
         || !(node instanceof LogicalRelation table
             && table.relation() instanceof HadoopFsRelation files)
         || !table.catalogTable().exists(it -> it.tableType() == CatalogTableType.MANAGED())) {
@@ -144,7 +144,8 @@ public final class TableVersions {
         && (present.partitionColumnNames().isEmpty()
             || catalog
                 .listPartitions(table, Option.empty())
-                .forall(partition -> Folders.contains(folder, new Path(partition.location()))));
+                .forall(
+                    partition -> Folders.isSameOrAncestor(folder, new Path(partition.location()))));
   }
 
   /**
@@ -152,20 +153,20 @@ public final class TableVersions {
    */
   public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
     Change noted = new Change(hasVersionFiles() ? folders : Set.of(), conf);
-    RegistryClient registry = LockPlace.current().registry();
-    RegistryClient.Lock announced = null;
+    LockRegistryClient registry = LockStorage.current().registry();
+    LockRegistryClient.Lock announced = null;
     try {
       if (registry != null && !folders.isEmpty()) {
         List<String> names = new ArrayList<>();
         for (Path folder : folders) {
           names.add(
-              Folders.registryName(
+              Folders.nameInRegistry(
                   folder.toUri().getScheme() == null
                       ? folder.getFileSystem(conf).makeQualified(folder)
                       : folder));
         }
-        announced = registry.announceChanges(names);
-        LockWaits.await(announced::awaitGrant);
+        announced = registry.announceFolderChanges(names);
+        LockWaits.awaitCancellably(announced::awaitAcquired);
       }
       noted.begin();
       change.run();
@@ -181,7 +182,7 @@ public final class TableVersions {
   }
 
   static boolean hasVersionFiles() {
-    return TableSettings.keepsFileLists() && LockPlace.current().hasFiles();
+    return TableSettings.cachesFileLists() && LockStorage.current().hasFiles();
   }
 
   /** Marks tables as changing, in their version files, while their files are moved or deleted. */

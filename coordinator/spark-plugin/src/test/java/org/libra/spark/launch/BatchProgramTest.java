@@ -25,7 +25,7 @@ final class BatchProgramTest {
   @Test
   void theExitCodeAndTheOutputAreKept() throws IOException {
     BatchProgram program = start("echo $GREETING; echo \"[$SPARK_LIBRA_SECRET]\" >&2; pwd; exit 7");
-    assertEquals(7, program.await());
+    assertEquals(7, program.waitFor());
     List<String> output = Files.readAllLines(BatchProgram.logFile(folder));
     // The program does not get what belongs to the driver.
     assertEquals(
@@ -45,7 +45,7 @@ final class BatchProgramTest {
       BatchProgram.Clock.sleep(10);
     }
     new Thread(program::terminate).start();
-    assertEquals(128 + 15, program.await());
+    assertEquals(128 + 15, program.waitFor());
     assertTrue(Files.exists(work.resolve("cleaned")));
   }
 
@@ -59,7 +59,7 @@ final class BatchProgramTest {
     String child =
         "trap \"touch ended; exit\" TERM; touch ready; for _ in $(seq 300); do sleep 0.1; done";
     start("sh -c '" + child + "' & until test -e ready; do sleep 0.1; done; exit 3");
-    assertEquals(3, BatchProgram.startedByEarlierDriver(folder).await());
+    assertEquals(3, BatchProgram.startedByEarlierDriver(folder).waitFor());
     assertTrue(Files.exists(work.resolve("ended")));
   }
 
@@ -71,21 +71,21 @@ final class BatchProgramTest {
       BatchProgram.Clock.sleep(10);
     }
     Files.delete(folder.resolve("pid"));
-    assertEquals(5, program.await());
+    assertEquals(5, program.waitFor());
   }
 
   @Test
   void noDriverStartsTheProgramAgain() throws IOException {
     assertNull(BatchProgram.startedByEarlierDriver(folder));
-    assertEquals(0, start("echo once").await());
+    assertEquals(0, start("echo once").waitFor());
     assertThrows(IOException.class, () -> start("echo twice"));
-    assertEquals(0, BatchProgram.startedByEarlierDriver(folder).await());
+    assertEquals(0, BatchProgram.startedByEarlierDriver(folder).waitFor());
     assertEquals(List.of("once"), Files.readAllLines(BatchProgram.logFile(folder)));
   }
 
   @Test
   void onlyTheOwnerCanReadTheSettings() throws IOException {
-    Path conf = BatchProgram.writeConf(folder, Map.of("spark.a", "b = c"));
+    Path conf = BatchProgram.writeSparkConfFile(folder, Map.of("spark.a", "b = c"));
     assertEquals(
         "rw-------",
         java.nio.file.attribute.PosixFilePermissions.toString(Files.getPosixFilePermissions(conf)));

@@ -64,13 +64,13 @@ final class CoordinatorsTest {
   void aDownloadEndsWhenNobodyNeedsIt() throws Exception {
     Path file = folder.resolve("file");
     CoordinatorClient coordinators = new CoordinatorClient(List.of(coordinator("hel")), "");
-    long until = Clock.now() + 500;
+    long until = Clock.monotonicMillis() + 500;
     IOException error =
         assertThrows(
             IOException.class,
             () ->
                 coordinators.download(
-                    "/file", file, Duration.ofHours(1), () -> Clock.now() > until));
+                    "/file", file, Duration.ofHours(1), () -> Clock.monotonicMillis() > until));
     assertTrue(error.getMessage().contains("stopped"), error.getMessage());
   }
 }

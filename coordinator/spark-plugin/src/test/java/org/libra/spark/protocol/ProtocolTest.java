@@ -39,10 +39,10 @@ class ProtocolTest {
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),
           entry("hello", HandshakeResponse.class),
-          entry("lock-answer", LockMessages.Answer.class),
-          entry("lock-report", LockMessages.Report.class),
+          entry("lock-answer", LockMessages.RegistryResponse.class),
+          entry("lock-report", LockMessages.ProcessReport.class),
           entry("promise", PromiseReport.class),
-          entry("stopped-write", StoppedWrite.class),
+          entry("stopped-write", CancelledWriteStatus.class),
           entry("operations", OperationsReport.class),
           entry("profile", ProfileReport.class),
           entry("session-changes", SessionMessages.Changes.class),
@@ -101,9 +101,9 @@ class ProtocolTest {
             Protocol.MISSING_RIGHTS_KEY,
             Protocol.RESTORE_SESSION_KEY,
             Protocol.SESSION_CHANGES_KEY_PREFIX,
-            Protocol.LOCKS_KEY,
+            Protocol.LOCK_EXCHANGE_KEY,
             Protocol.PROMISES_KEY,
-            Protocol.STOPPED_WRITE_KEY_PREFIX);
+            Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,
@@ -112,8 +112,8 @@ class ProtocolTest {
             Protocol.POOL_HEADER,
             Protocol.USER_HEADER,
             Protocol.CALLER_HEADER,
-            Protocol.CANCEL_JOBS_HEADER,
-            Protocol.LOCKS_HEADER);
+            Protocol.CANCEL_JOBS_ONLY_HEADER,
+            Protocol.LOCK_STORAGE_HEADER);
     assertEquals(
         example("names"),
         TREES.valueToTree(

@@ -84,7 +84,7 @@ class RightsClockTest {
     for (int i = 0; i < WARM_UP; i++) {
       RightsCheck.checkAnalyzedPlan(plan, session);
       check.apply(plan);
-      RightsCheck.closeIfDenied(null, request, Caller.current());
+      RightsCheck.failCallIfDenied(null, request, Caller.current());
     }
   }
 
@@ -93,7 +93,7 @@ class RightsClockTest {
     double[] millis = new double[STATEMENTS];
     for (int i = 0; i < STATEMENTS; i++) {
       nanos = 0;
-      timed(() -> RightsCheck.closeIfDenied(null, request, Caller.current()));
+      timed(() -> RightsCheck.failCallIfDenied(null, request, Caller.current()));
       session.sql(QUERY).queryExecution().executedPlan();
       millis[i] = nanos / 1e6;
     }

@@ -64,7 +64,7 @@ class JobFolderTest {
                   fs.create(rows).close();
                   job.checkNotDeleted();
                   assertTrue(fs.exists(rows));
-                  job.remove();
+                  job.deleteOwnAndAbandonedFolders();
                 }
                 return null;
               }));
@@ -117,7 +117,7 @@ class JobFolderTest {
     job(2).create();
     job(3).create();
     fs.setTimes(path("_temporary/1"), System.currentTimeMillis() - TimeUnit.DAYS.toMillis(8), -1);
-    job(3).remove();
+    job(3).deleteOwnAndAbandonedFolders();
     assertFalse(fs.exists(path("_temporary/1")));
     job(2).checkNotDeleted();
   }

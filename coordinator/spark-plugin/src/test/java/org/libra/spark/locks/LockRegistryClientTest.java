@@ -12,16 +12,16 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
-import org.libra.spark.protocol.LockMessages.Report;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 @Timeout(60)
-class RegistryClientTest {
-  private final RegistryClient client = new RegistryClient("r");
+class LockRegistryClientTest {
+  private final LockRegistryClient client = new LockRegistryClient("r");
 
-  private static Answer answer(Report report, QueuedLock... locks) {
-    return new Answer(
+  private static RegistryResponse answer(ProcessReport report, QueuedLock... locks) {
+    return new RegistryResponse(
         "r",
         report.process(),
         report.sequence(),
@@ -32,19 +32,22 @@ class RegistryClientTest {
         List.of());
   }
 
-  private static Answer versions(Map<String, Long> versions, long floor, String... changing) {
-    return new Answer("r", "", 0, List.of(), versions, floor, List.of(changing), List.of());
+  private static RegistryResponse versions(
+      Map<String, Long> versions, long floor, String... changing) {
+    return new RegistryResponse(
+        "r", "", 0, List.of(), versions, floor, List.of(changing), List.of());
   }
 
   @Test
   void aLateGrantDoesNotAllowPublishingUnderALostLock() throws Exception {
-    RegistryClient.Lock lock = client.request("t", true);
-    Report report = client.awaitNextReport(null);
-    Answer grant = answer(report, new QueuedLock(report.locks().get(0).id(), 7, List.of()));
+    LockRegistryClient.Lock lock = client.requestLock("t", true);
+    ProcessReport report = client.awaitNextReport(null);
+    RegistryResponse grant =
+        answer(report, new QueuedLock(report.locks().get(0).id(), 7, List.of()));
     FutureTask<Void> writer =
         new FutureTask<>(
             () -> {
-              lock.awaitGrant();
+              lock.awaitAcquired();
               lock.beginPublishing();
               return null;
             });
@@ -62,9 +65,9 @@ class RegistryClientTest {
 
   @Test
   void aWaiterThatWasDroppedAsksAgain() throws Exception {
-    client.request("t", true);
-    Report first = client.awaitNextReport(null);
-    Report second = client.awaitNextReport(answer(first));
+    client.requestLock("t", true);
+    ProcessReport first = client.awaitNextReport(null);
+    ProcessReport second = client.awaitNextReport(answer(first));
     assertEquals(first.locks(), second.locks());
     assertTrue(second.sequence() > first.sequence());
   }

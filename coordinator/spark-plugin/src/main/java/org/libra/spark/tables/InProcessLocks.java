@@ -10,7 +10,7 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.usage.OperationTracker;
 
 /** The read-write locks of this server, by name. An unused lock takes no memory. */
-public final class TableLocks {
+public final class InProcessLocks {
   /** A read-write lock, and the ids of the operations that hold it. */
   private static final class Table {
     private final ReentrantReadWriteLock lock = new ReentrantReadWriteLock(true);

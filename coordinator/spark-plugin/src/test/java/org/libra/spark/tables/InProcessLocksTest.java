@@ -12,8 +12,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 @Timeout(60)
-class TableLocksTest {
-  private final TableLocks locks = new TableLocks();
+class InProcessLocksTest {
+  private final InProcessLocks locks = new InProcessLocks();
   private final ExecutorService statement = Executors.newSingleThreadExecutor();
 
   @AfterEach
@@ -25,7 +25,7 @@ class TableLocksTest {
   private Future<?> use(String table, boolean isExclusive) {
     return statement.submit(
         () -> {
-          TableLocks.Handle handle = locks.newHandle(table, isExclusive);
+          InProcessLocks.Handle handle = locks.newHandle(table, isExclusive);
           handle.take();
           handle.release();
           return null;
@@ -34,13 +34,13 @@ class TableLocksTest {
 
   @Test
   void onlyTheSameTableIsLocked() throws Exception {
-    TableLocks.Handle exclusive = locks.newHandle("orders", true);
+    InProcessLocks.Handle exclusive = locks.newHandle("orders", true);
     exclusive.take();
     use("customers", true).get();
     exclusive.release();
     use("orders", true).get();
 
-    TableLocks.Handle shared = locks.newHandle("orders", false);
+    InProcessLocks.Handle shared = locks.newHandle("orders", false);
     shared.take();
     use("orders", false).get();
     shared.release();
@@ -48,7 +48,7 @@ class TableLocksTest {
 
   @Test
   void whoeverWaitsCanBeInterrupted() throws Exception {
-    TableLocks.Handle exclusive = locks.newHandle("orders", true);
+    InProcessLocks.Handle exclusive = locks.newHandle("orders", true);
     exclusive.take();
     Future<?> waits = use("orders", false);
     statement.shutdownNow();

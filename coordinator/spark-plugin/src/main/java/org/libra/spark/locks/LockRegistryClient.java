@@ -9,9 +9,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.LockMessages;
-import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
-import org.libra.spark.protocol.LockMessages.Report;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
  * The locks that this process has in the registry of a Libra cluster, and the versions of folders
@@ -21,7 +21,7 @@ import org.libra.spark.protocol.LockMessages.Report;
  * #awaitNextReport} again and again. Each report has all locks, so a lost or repeated message does
  * no harm.
  */
-public final class RegistryClient {
+public final class LockRegistryClient {
   /** Tells this process from an earlier one at the same address. */
   private static final String PROCESS = UUID.randomUUID().toString();
 
@@ -46,7 +46,7 @@ public final class RegistryClient {
   private long freshAt = askedAt;
   private long calledAt = askedAt;
 
-  RegistryClient(String registryId) {
+  LockRegistryClient(String registryId) {
     versions = new FolderVersions(registryId);
   }
 
@@ -56,7 +56,8 @@ public final class RegistryClient {
    *
    * @param answer null if there is no new answer
    */
-  public synchronized Report awaitNextReport(Answer answer) throws InterruptedException {
+  public synchronized ProcessReport awaitNextReport(RegistryResponse answer)
+      throws InterruptedException {
     calledAt = System.nanoTime();
     // Otherwise the coordinator does not know this process yet, and must hear of it at once.
     if (answer == null || answer.process().equals(PROCESS)) {
@@ -69,7 +70,7 @@ public final class RegistryClient {
     if (!locks.isEmpty() && System.nanoTime() - changedAt > RENEW_NANOS) {
       nextSequence();
     }
-    return new Report(
+    return new ProcessReport(
         PROCESS, sequence, locks.stream().map(Lock::toMessage).toList(), versions.latest());
   }
 
@@ -82,7 +83,7 @@ public final class RegistryClient {
     return System.nanoTime() - calledAt;
   }
 
-  private void accept(Answer answer) {
+  private void accept(RegistryResponse answer) {
     answeredSequence = answer.sequence();
     versions.update(answer);
     if (answeredSequence >= askedSequence) {
@@ -123,7 +124,7 @@ public final class RegistryClient {
   }
 
   /** Asks for a lock, without waiting. The caller must release it. */
-  public synchronized Lock request(String name, boolean isExclusive) {
+  public synchronized Lock requestLock(String name, boolean isExclusive) {
     return new Lock(name, isExclusive, List.of());
   }
 
@@ -131,7 +132,7 @@ public final class RegistryClient {
    * Asks for a lock that blocks nobody. The folders have no version while it is held, and then a
    * new one.
    */
-  public synchronized Lock announceChanges(List<String> folders) {
+  public synchronized Lock announceFolderChanges(List<String> folders) {
     return new Lock("", false, folders);
   }
 
@@ -154,7 +155,7 @@ public final class RegistryClient {
   /** A lock in the registry. */
   public final class Lock {
     private final long id = nextSequence();
-    private final String operation = DriverContext.requestId();
+    private final String operation = DriverContext.clientOperationId();
     private final String name;
     private final boolean isExclusive;
     private final List<String> changes;
@@ -175,8 +176,9 @@ public final class RegistryClient {
       locks.add(this);
     }
 
-    private LockMessages.Lock toMessage() {
-      return new LockMessages.Lock(id, name, isExclusive, operation, isPublishing, changes, ticket);
+    private LockMessages.RequestedLock toMessage() {
+      return new LockMessages.RequestedLock(
+          id, name, isExclusive, operation, isPublishing, changes, ticket);
     }
 
     private void update(QueuedLock queued) {
@@ -199,8 +201,8 @@ public final class RegistryClient {
     /**
      * Waits until the lock is held. Without a quorum of coordinators, it waits until there is one.
      */
-    public void awaitGrant() throws IOException, InterruptedException {
-      synchronized (RegistryClient.this) {
+    public void awaitAcquired() throws IOException, InterruptedException {
+      synchronized (LockRegistryClient.this) {
         await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
       }
       checkStillHeld();
@@ -212,13 +214,13 @@ public final class RegistryClient {
      * @throws IOException if the lock is already lost
      */
     public void beginPublishing() throws IOException, InterruptedException {
-      synchronized (RegistryClient.this) {
+      synchronized (LockRegistryClient.this) {
         if (!isPublishing) {
           isPublishing = true;
           changedIn = nextSequence();
         }
       }
-      awaitGrant();
+      awaitAcquired();
     }
 
     /** Throws if a coordinator has said that the lock is lost. */
@@ -233,7 +235,7 @@ public final class RegistryClient {
 
     /** Gives the lock up, whether it is held or not. */
     public void release() {
-      synchronized (RegistryClient.this) {
+      synchronized (LockRegistryClient.this) {
         locks.remove(this);
         long released = nextSequence();
         try {

@@ -3,10 +3,10 @@ package org.libra.spark.launch;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.List;
-import org.libra.spark.locks.LockPlace;
-import org.libra.spark.locks.RegistryClient;
-import org.libra.spark.protocol.LockMessages.Answer;
-import org.libra.spark.protocol.LockMessages.Report;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -14,11 +14,11 @@ import org.slf4j.LoggerFactory;
  * Sends the table locks of a batch's program to the coordinators. The program does this itself,
  * because it can outlive its driver.
  */
-public final class BatchLocks {
-  private static final Logger LOG = LoggerFactory.getLogger(BatchLocks.class);
+public final class BatchLockReporter {
+  private static final Logger LOG = LoggerFactory.getLogger(BatchLockReporter.class);
 
   /**
-   * The environment variable with four words: the place of locks, a URL path, a secret and the
+   * The environment variable with four words: the lock storage, a URL path, a secret and the
    * coordinators.
    */
   private static final String VARIABLE = "SPARK_LIBRA_LOCKS";
@@ -27,13 +27,13 @@ public final class BatchLocks {
 
   private static boolean isStarted;
 
-  private BatchLocks() {}
+  private BatchLockReporter() {}
 
   /**
    * Starts the thread that sends the locks. Does nothing if it runs, or if the cluster keeps no
    * locks yet.
    */
-  public static synchronized void start() {
+  public static synchronized void ensureStarted() {
     if (isStarted || System.getenv(VARIABLE) == null) {
       return;
     }
@@ -44,7 +44,7 @@ public final class BatchLocks {
     } catch (GeneralSecurityException | IOException error) {
       throw new IllegalStateException("cannot read the certificates of Libra", error);
     }
-    LockPlace.setForBatch(words[0]);
+    LockStorage.setForProcess(words[0]);
     Thread thread = new Thread(() -> send(coordinators, words[1]), "libra-locks");
     thread.setDaemon(true);
     thread.start();
@@ -52,16 +52,16 @@ public final class BatchLocks {
   }
 
   private static void send(CoordinatorClient coordinators, String path) {
-    RegistryClient registry = LockPlace.current().registry();
-    Answer answer = null;
+    LockRegistryClient registry = LockStorage.current().registry();
+    RegistryResponse answer = null;
     boolean isCutOff = false;
     while (true) {
       try {
-        Report report = registry.awaitNextReport(answer);
+        ProcessReport report = registry.awaitNextReport(answer);
         if (registry.isIdle()) {
           continue;
         }
-        answer = coordinators.post(path, report, Answer.class);
+        answer = coordinators.post(path, report, RegistryResponse.class);
         if (answer == null) {
           if (!isCutOff) {
             LOG.warn("no coordinator of Libra answers: writes wait before their commit");

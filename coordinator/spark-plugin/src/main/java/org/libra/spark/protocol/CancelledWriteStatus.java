@@ -6,4 +6,4 @@ package org.libra.spark.protocol;
  * @param phase {@code before-commit}, {@code commits-after-jobs} or {@code may-have-committed}
  * @param isEnding whether the plug-in holds interrupts back, because the write will end by itself
  */
-public record StoppedWrite(String phase, boolean isEnding) {}
+public record CancelledWriteStatus(String phase, boolean isEnding) {}

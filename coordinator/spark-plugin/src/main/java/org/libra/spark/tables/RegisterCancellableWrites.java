@@ -28,8 +28,8 @@ import org.libra.spark.compat.DeltaLogStore;
  * Finds the operations that consist of one write, and tells {@link CancellableWrite} how they
  * commit.
  */
-public final class FindSingleWrites {
-  private FindSingleWrites() {}
+public final class RegisterCancellableWrites {
+  private RegisterCancellableWrites() {}
 
   /** The rule that runs before analysis. A table format can need seconds for that. */
   public static final class BeforeAnalysis extends Rule<LogicalPlan> {
@@ -50,8 +50,9 @@ public final class FindSingleWrites {
       if (commands.isEmpty()) {
         return plan;
       }
-      Phase phase = commands.size() == 1 ? phaseOf(commands.get(0)) : Phase.OTHER;
-      if (CancellableWrite.current() != null || (phase != Phase.OTHER && isWholeOperation())) {
+      Phase phase = commands.size() == 1 ? phaseOf(commands.get(0)) : Phase.COMMIT_NOT_TRACKED;
+      if (CancellableWrite.current() != null
+          || (phase != Phase.COMMIT_NOT_TRACKED && isWholeOperation())) {
         CancellableWrite.register().beginRunning(phase);
       }
       return plan;
@@ -59,7 +60,7 @@ public final class FindSingleWrites {
   }
 
   private static boolean isWholeOperation() {
-    return !DriverContext.requestId().isEmpty() && CallStack.isAtTopOfRequest();
+    return !DriverContext.clientOperationId().isEmpty() && CallStack.isPlanningTopLevelStatement();
   }
 
   private static boolean isWrite(LogicalPlan plan) {
@@ -74,20 +75,24 @@ public final class FindSingleWrites {
 
   private static Phase phaseOf(LogicalPlan command) {
     if (command instanceof InsertIntoHadoopFsRelationCommand) {
-      return TableSettings.commitsWrites() ? Phase.ASKS_BEFORE_COMMIT : Phase.OTHER;
+      return TableSettings.usesLibraCommitProtocol()
+          ? Phase.CHECKS_CANCEL_BEFORE_COMMIT
+          : Phase.COMMIT_NOT_TRACKED;
     }
     String writer = writerOf(command);
-    if (writer.startsWith(DeltaLogStore.PACKAGE)) {
-      return DeltaLogStore.isInstalled() ? Phase.ASKS_BEFORE_COMMIT : Phase.UNKNOWN;
+    if (writer.startsWith(DeltaLogStore.DELTA_PACKAGE)) {
+      return DeltaLogStore.isInstalled()
+          ? Phase.CHECKS_CANCEL_BEFORE_COMMIT
+          : Phase.MAY_HAVE_CHANGED_DATA;
     }
     return writer.startsWith(TableSettings.ICEBERG_PACKAGE)
         ? Phase.COMMITS_AFTER_JOBS
-        : Phase.OTHER;
+        : Phase.COMMIT_NOT_TRACKED;
   }
 
   /** Returns the name of the class that commits a write; empty for other commands. */
   private static String writerOf(LogicalPlan command) {
-    if (DeltaLogStore.commitsOnce(command)) {
+    if (DeltaLogStore.isSingleCommitCommand(command)) {
       return command.getClass().getName();
     } else if (command instanceof SaveIntoDataSourceCommand save) {
       return save.dataSource().getClass().getName();
