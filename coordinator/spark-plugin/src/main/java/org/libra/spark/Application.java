@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import org.libra.spark.scheduler.CoreScheduler;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.List;
@@ -79,6 +80,7 @@ public final class Application {
     Thread signs = new Thread(application::showLife, "libra");
     signs.setDaemon(true);
     signs.start();
+    CoreScheduler.disableReserves();
     SparkSession session = application.serve();
     application.hasStarted = true;
     SparkContext context = session.sparkContext();

@@ -1,5 +1,10 @@
 package org.libra.spark;
 
+import org.libra.spark.scheduler.FindPreemptibleStages;
+import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
+import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
@@ -97,7 +102,23 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(session -> new RegisterCancellableWrites.BeforeAnalysis());
     extensions.injectPlanNormalizationRule(
         session -> new RegisterCancellableWrites.BeforeExecution());
+    extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(extensions);
+  }
+
+  /** Columnar rules are Spark's only hook that sees each physical plan, adaptive or not. */
+  private static ColumnarRule rulesForCores(SparkSession session) {
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> preColumnarTransitions() {
+        return new ReturnCommandRowsFromDriver();
+      }
+
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return new FindPreemptibleStages(session);
+      }
+    };
   }
 
   /**

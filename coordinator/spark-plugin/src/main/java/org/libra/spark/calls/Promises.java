@@ -1,5 +1,6 @@
 package org.libra.spark.calls;
 
+import org.libra.spark.scheduler.CoreScheduler;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -56,6 +57,7 @@ final class Promises {
     if (Grants.current().mode == Grants.Mode.ON) {
       all.add(checkKeys(context.conf()));
     }
+    all.addAll(CoreScheduler.of(context).promiseReports());
     return all;
   }
 

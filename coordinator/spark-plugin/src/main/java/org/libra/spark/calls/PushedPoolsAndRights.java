@@ -1,5 +1,6 @@
 package org.libra.spark.calls;
 
+import org.libra.spark.scheduler.CoreScheduler;
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
@@ -58,7 +59,7 @@ public final class PushedPoolsAndRights {
   static synchronized String update(PoolsAndRightsUpdate state, SparkContext currentContext) {
     Revision sent = Revision.parse(state.revision());
     if (context != currentContext || revision.isBefore(sent)) {
-      SchedulerPools.update(state.pools(), currentContext);
+      CoreScheduler.of(currentContext).updatePools(state.pools());
       Grants.update(state.rights());
       revision = sent;
       context = currentContext;

@@ -16,6 +16,9 @@ public record OperationsReport(
    * The totals of one operation.
    *
    * @param tasks the number of ended tasks, including the failed ones
+   * @param coreWaitMs how long all its tasks have waited for cores
+   * @param preemptedCoreMs the core time of killed tasks, which is not part of {@code coreMs}
+   * @param coreWait null unless all its tasks wait for cores
    * @param lockWait null if the operation does not wait for a lock
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
@@ -29,10 +32,22 @@ public record OperationsReport(
       long spillBytes,
       long tasks,
       long failedTasks,
+      long coreWaitMs,
+      long preemptedTasks,
+      long preemptedCoreMs,
+      @MayBeAbsent CoreWait coreWait,
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
       List<GrantMessages.Grant> missingRights) {}
+
+  /**
+   * A wait for a core.
+   *
+   * @param holders the ids of the operations that hold the most cores
+   * @param sparedWork the kinds of work that preemption would have to kill, but must not
+   */
+  public record CoreWait(List<String> holders, List<String> sparedWork) {}
 
   /**
    * A wait for the lock of a table.

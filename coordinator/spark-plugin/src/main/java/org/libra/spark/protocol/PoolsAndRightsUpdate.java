@@ -14,8 +14,10 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
    *
    * @param minShare the guaranteed number of cores
    * @param schedulingMode {@code FAIR} or {@code FIFO}
+   * @param reservedCores the cores that no other pool takes
+   * @param preemptAfterMs how long the pool waits before tasks are killed for it; null for never
    */
-  public record Pool(String name, int weight, int minShare, String schedulingMode) {}
+  public record Pool(String name, int weight, int minShare, String schedulingMode, @MayBeAbsent int reservedCores, @MayBeAbsent Long preemptAfterMs) {}
 
   /**
    * All grants of the cluster.

@@ -71,13 +71,16 @@ public final class OperationTracker extends SparkListener {
    */
   private static long changes = System.currentTimeMillis() * 1000;
 
+  /** The operations whose tasks all wait for cores now. */
+  private static Map<String, OperationsReport.CoreWait> coreWaits = Map.of();
+
   /** Maps the id of each stage to the id of its operation. */
   private final Map<Integer, String> stages = BoundedMaps.withMaxSize(MAX_OPERATIONS);
 
-  private final int coresPerTask;
+  private final double coresPerTask;
 
   private OperationTracker(SparkContext context) {
-    coresPerTask = context.conf().getInt("spark.task.cpus", 1);
+    coresPerTask = context.conf().getDouble("spark.task.cpus", 1);
   }
 
   /** Starts to track operations. Call this once for each SparkContext. */
@@ -155,6 +158,19 @@ public final class OperationTracker extends SparkListener {
     LockWaitScope wait = new LockWaitScope(DriverContext.operationId(), table, blockingOperations);
     change(wait.id, it -> it.wait = wait);
     return wait;
+  }
+
+  /** Records all operations that wait for cores now, by id, and adds the time to their waits. */
+  public static synchronized void recordCoreWaits(
+      Map<String, OperationsReport.CoreWait> waits, Duration time) {
+    // The next report must also have the operations whose wait has ended.
+    coreWaits.keySet().forEach(id -> change(id, it -> {}));
+    coreWaits = waits;
+    waits.keySet().forEach(id -> change(id, it -> it.coreWaitMs += time.toMillis()));
+  }
+
+  static synchronized long coreWaitMs(String id) {
+    return ALL.containsKey(id) ? ALL.get(id).coreWaitMs : 0;
   }
 
   /** Records the tables that the current thread's operation reads and writes. */
@@ -264,6 +280,7 @@ public final class OperationTracker extends SparkListener {
     private final TaskUsage ended = new TaskUsage();
     private final Map<Long, Task> running = new HashMap<>();
     private int runningTasks;
+    private long coreWaitMs;
     private final Set<String> reads = new TreeSet<>();
     private final Set<String> writes = new TreeSet<>();
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
@@ -360,7 +377,7 @@ public final class OperationTracker extends SparkListener {
           usage.shuffleBytes,
           usage.spillBytes,
           usage.tasks,
-          usage.failedTasks,
+          usage.failedTasks, coreWaitMs, usage.preemptedTasks, usage.preemptedCoreMs, coreWaits.get(id),
           wait == null ? null : wait.report(),
           List.copyOf(reads),
           List.copyOf(writes),

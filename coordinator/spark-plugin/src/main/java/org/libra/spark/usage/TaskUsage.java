@@ -1,5 +1,6 @@
 package org.libra.spark.usage;
 
+import org.apache.spark.TaskKilled;
 import org.apache.spark.executor.TaskMetrics;
 import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
@@ -7,6 +8,9 @@ import org.libra.spark.protocol.BatchMessages;
 
 /** The summed resource usage of a set of tasks. This class is not thread-safe. */
 public final class TaskUsage {
+  /** The reason with which Libra kills a task whose core another pool needs. */
+  public static final String PREEMPTION_KILL_REASON = "preempted by Libra";
+
   long coreMs;
   long readBytes;
   long writtenBytes;
@@ -14,13 +18,21 @@ public final class TaskUsage {
   long spillBytes;
   long tasks;
   long failedTasks;
+  long preemptedTasks;
+  long preemptedCoreMs;
 
   /** Returns what an ended task has consumed. */
-  public static TaskUsage of(SparkListenerTaskEnd event, int coresPerTask) {
+  public static TaskUsage of(SparkListenerTaskEnd event, double coresPerTask) {
     TaskUsage usage = new TaskUsage();
+    if (event.reason() instanceof TaskKilled kill && kill.reason().equals(PREEMPTION_KILL_REASON)) {
+      // The user is not to blame, so nothing else counts.
+      usage.preemptedTasks = 1;
+      usage.preemptedCoreMs = Math.round(event.taskInfo().duration() * coresPerTask);
+      return usage;
+    }
     TaskMetrics metrics = event.taskMetrics();
     if (metrics != null) {
-      usage.coreMs = metrics.executorRunTime() * coresPerTask;
+      usage.coreMs = Math.round(metrics.executorRunTime() * coresPerTask);
       usage.readBytes = metrics.inputMetrics().bytesRead();
       usage.writtenBytes = metrics.outputMetrics().bytesWritten();
       usage.shuffleBytes = metrics.shuffleWriteMetrics().bytesWritten();
@@ -56,11 +68,13 @@ public final class TaskUsage {
     spillBytes += other.spillBytes;
     tasks += other.tasks;
     failedTasks += other.failedTasks;
+    preemptedTasks += other.preemptedTasks;
+    preemptedCoreMs += other.preemptedCoreMs;
   }
 
-  /** Returns these totals for the report of a batch. */
+  /** Returns these totals for the report of a batch, which shares its cores with nobody. */
   public BatchMessages.ResourceUsage toResourceUsage() {
     return new BatchMessages.ResourceUsage(
-        coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks);
+        coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks, 0, 0, 0);
   }
 }

@@ -1,0 +1,60 @@
+package org.libra.spark.scheduler;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Properties;
+import java.util.stream.Stream;
+import org.apache.spark.resource.ResourceProfile;
+import org.apache.spark.scheduler.Schedulable;
+import org.apache.spark.scheduler.TaskSetManager;
+import org.libra.spark.common.DriverContext;
+
+/** Reads the stages in Spark's scheduler. The caller must hold the scheduler's lock. */
+final class Stages {
+  /** A statement counts as the reserve of its pool for this long. The registry has the same. */
+  private static final Duration YOUNG_FOR = Duration.ofSeconds(10);
+
+  private Stages() {}
+
+  /**
+   * Returns the stages below a pool. Those with a resource profile of their own are left out,
+   * because they have other executors.
+   */
+  static List<TaskSetManager> below(Schedulable pool) {
+    return pool.schedulableQueue().stream()
+        .flatMap(it -> it instanceof TaskSetManager stage ? Stream.of(stage) : below(it).stream())
+        .filter(Stages::usesSharedCores)
+        .toList();
+  }
+
+  static boolean usesSharedCores(TaskSetManager stage) {
+    return stage.taskSet().resourceProfileId() == ResourceProfile.DEFAULT_RESOURCE_PROFILE_ID();
+  }
+
+  /** Returns a local property of the stage's job; "" if it has none of that name. */
+  static String property(TaskSetManager stage, String key) {
+    Properties properties = stage.taskSet().properties();
+    return properties == null ? "" : properties.getProperty(key, "");
+  }
+
+  static String operationId(TaskSetManager stage) {
+    return property(stage, DriverContext.JOB_GROUP_PROPERTY);
+  }
+
+  static int waitingTasks(TaskSetManager stage) {
+    int left = stage.numTasks() - stage.tasksSuccessful() - stage.runningTasks();
+    return stage.isZombie() ? 0 : Math.max(0, left);
+  }
+
+  /** Returns whether the stage's statement has begun lately, and was not cancelled. */
+  static boolean isYoung(TaskSetManager stage) {
+    try {
+      String started = property(stage, DriverContext.OPERATION_START_PROPERTY);
+      return !started.isEmpty()
+          && !stage.isZombie()
+          && System.nanoTime() - Long.parseLong(started) < YOUNG_FOR.toNanos();
+    } catch (NumberFormatException setByUser) {
+      return false;
+    }
+  }
+}
