@@ -27,9 +27,7 @@ final class Promises {
 
   private static final String RIGHTS = "Rights protect the data";
 
-  private final List<PromiseReport> reports = new ArrayList<>();
-
-  private Promises() {}
+  final List<PromiseReport> reports = new ArrayList<>();
 
   /**
    * Returns one report for each promise that holds, and one for each reason why a promise does not.
@@ -45,7 +43,7 @@ final class Promises {
     }
     Promises promises = new Promises();
     promises.checkCommitters(context.conf());
-    promises.checkTableFormats(context.conf());
+    promises.checkTableFormats(context.conf(), DeltaLogStore.problem());
     promises.checkReads(context.conf());
     List<PromiseReport> all = new ArrayList<>();
     for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, FRESH, WHOLE)) {
@@ -59,7 +57,7 @@ final class Promises {
     return all;
   }
 
-  private static PromiseReport checkKeys(SparkConf conf) {
+  static PromiseReport checkKeys(SparkConf conf) {
     boolean hasKey =
         System.getenv("AWS_SECRET_ACCESS_KEY") != null
             || Arrays.stream(conf.getAll())
@@ -111,11 +109,10 @@ final class Promises {
     }
   }
 
-  private void checkTableFormats(SparkConf conf) {
-    if (DeltaLogStore.problem() != null) {
+  void checkTableFormats(SparkConf conf, String logStoreProblem) {
+    if (logStoreProblem != null) {
       String reason =
-          "the plug-in does not see the commits of Delta tables, because "
-              + DeltaLogStore.problem();
+          "the plug-in does not see the commits of Delta tables, because " + logStoreProblem;
       add(
           "limited",
           reason,
@@ -139,16 +136,17 @@ final class Promises {
             "remove " + key + ".cache-enabled",
             FRESH);
       }
-      if (conf.get(key + ".type", "").equalsIgnoreCase("rest")) {
+      if (isCatalog(conf, key, "rest", "org.apache.iceberg.rest.RESTCatalog")) {
         add(
             "limited",
             "the plug-in locks the commits of Iceberg's writes, but DDL, procedures, streams and a"
                 + " DELETE of whole files rely on the REST catalog "
-                + setting._1(),
+                + setting._1()
+                + ". So does a server that is paused for longer than the lock timeout",
             "nothing, if that catalog commits atomically; that of SeaweedFS 4.18 does not",
             WRITERS);
       }
-      if (conf.get(key + ".type", "").equalsIgnoreCase("hadoop")
+      if (isCatalog(conf, key, "hadoop", "org.apache.iceberg.hadoop.HadoopCatalog")
           && !conf.get(key + ".warehouse", "").startsWith("hdfs:")
           && !conf.contains(key + ".lock-impl")) {
         add(
@@ -156,10 +154,16 @@ final class Promises {
             "the Iceberg catalog "
                 + setting._1()
                 + " commits by renaming a file, which only HDFS does safely for several servers",
-            "set " + key + ".type to rest, hive or jdbc",
+            "set " + key + ".type to rest, hive or jdbc, and no catalog-impl",
             WRITERS);
       }
     }
+  }
+
+  /** Iceberg takes the kind of a catalog either as a short name or as a class. */
+  private static boolean isCatalog(SparkConf conf, String key, String type, String className) {
+    return conf.get(key + ".type", "").equalsIgnoreCase(type)
+        || conf.get(key + ".catalog-impl", "").equals(className);
   }
 
   private void checkReads(SparkConf conf) {

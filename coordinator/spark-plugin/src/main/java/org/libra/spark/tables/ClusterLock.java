@@ -1,6 +1,7 @@
 package org.libra.spark.tables;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
@@ -17,6 +18,9 @@ import org.libra.spark.usage.OperationTracker;
  */
 public final class ClusterLock implements AutoCloseable {
   private static final TableLocks IN_PROCESS = new TableLocks();
+
+  /** Coordinators refuse the report of a batch with a longer name, so it would wait for ever. */
+  private static final int MAX_NAME_BYTES = 8 << 10;
 
   private final LockPlace place;
   private TableLocks.Handle inProcess;
@@ -54,6 +58,9 @@ public final class ClusterLock implements AutoCloseable {
       Configuration conf,
       LockPlace place)
       throws IOException {
+    if (place.registry() != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
+      throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
+    }
     ClusterLock lock = new ClusterLock(place);
     try {
       LockWaits.await(() -> lock.acquire(name, isExclusive, lockFolder, conf));

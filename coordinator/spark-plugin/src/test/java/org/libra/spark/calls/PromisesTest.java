@@ -1,0 +1,49 @@
+package org.libra.spark.calls;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.util.List;
+import org.apache.spark.SparkConf;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.libra.spark.protocol.PromiseReport;
+
+class PromisesTest {
+  private static final String CATALOG = "spark.sql.catalog.ice";
+
+  /** A setting that begins with a dot belongs to an Iceberg catalog. */
+  @ParameterizedTest
+  @CsvSource({
+    ".type=hive .cache-enabled=false, , '', ''",
+    ".type=hive, it is OtherStore, limited limited, OtherStore",
+    ".cache-enabled=true, , off, sees the last write",
+    ".type=REST, , limited, paused",
+    ".catalog-impl=org.apache.iceberg.rest.RESTCatalog, , limited, REST catalog ice",
+    ".type=hadoop .warehouse=s3a://lake, , off, renaming",
+    ".catalog-impl=org.apache.iceberg.hadoop.HadoopCatalog, , off, renaming",
+    ".type=hadoop .warehouse=hdfs://lake, , '', ''",
+    ".type=hadoop .lock-impl=a.Lock, , '', ''",
+    "spark.sql.catalog.other=a.Catalog spark.sql.catalog.other.type=hadoop, , '', ''",
+    "spark.hadoop.fs.s3a.secret.key=x, , off, Rights",
+    "spark.hadoop.fs.azure.account.key.lake=x, , off, Rights",
+    ".s3.secret-access-key=x, , off, Rights",
+  })
+  void settingsLimitPromises(String settings, String logStoreProblem, String states, String words) {
+    SparkConf conf = new SparkConf(false).set(CATALOG, "org.apache.iceberg.spark.SparkCatalog");
+    for (String setting : settings.split(" ")) {
+      String[] pair = setting.split("=");
+      conf.set(setting.startsWith(".") ? CATALOG + pair[0] : pair[0], pair[1]);
+    }
+    Promises promises = new Promises();
+    promises.checkTableFormats(conf, logStoreProblem);
+    List<PromiseReport> limits = promises.reports;
+    // A key in the environment of this test would count in each row.
+    if (System.getenv("AWS_SECRET_ACCESS_KEY") == null || words.equals("Rights")) {
+      limits.add(Promises.checkKeys(conf));
+    }
+    limits.removeIf(it -> it.state().equals("holds"));
+    assertEquals(states, String.join(" ", limits.stream().map(PromiseReport::state).toList()));
+    assertTrue(limits.toString().contains(words), limits.toString());
+  }
+}
