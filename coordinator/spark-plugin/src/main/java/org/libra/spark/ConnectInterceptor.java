@@ -116,7 +116,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CoordinatorCallHandler.PLUGIN_CALL_HEADER)) {
-      // A thread of gRPC may have inherited the properties of a statement.
+      // Clear the local properties: this gRPC thread may have inherited those of a statement.
       set(null, null, null, null, false);
       return CoordinatorCallHandler.createListener(
           call, headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER));
@@ -156,7 +156,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           session = request.getSessionId();
         } else if (message instanceof InterruptRequest request
             && !cancel(request, cancelJobs, user != null)) {
-          // With a dummy operation id, Spark answers but interrupts no thread.
+          // Spark must answer the request but not interrupt a thread, so give it a dummy id.
           message =
               (Q)
                   request.toBuilder()
@@ -211,17 +211,21 @@ final class ConnectInterceptor implements ServerInterceptor {
     return context.isDefined() && PushedPoolsAndRights.isOutdated(revision, context.get());
   }
 
-  /** Cancels what an interrupt names. Returns whether Spark may also interrupt threads. */
+  /**
+   * Handles an Interrupt request before Spark does, so that no write is interrupted in its commit.
+   * Returns whether Spark may go on to interrupt threads.
+   */
   private static boolean cancel(InterruptRequest request, boolean onlyJobs, boolean isFromLibra) {
     if (request.hasOperationId()) {
       return CancellableWrite.cancelOperation(
           request.getSessionId(), request.getOperationId(), onlyJobs);
     }
-    // A client names a tag, or all its operations. Libra also interrupts each of them by its id.
+    // The request names a tag or all operations, so it could interrupt a commit. Ignore it while a
+    // write runs. Nothing is lost, because Libra also interrupts each operation by its id.
     return !isFromLibra || !CancellableWrite.isAnyRunningInSession(request.getSessionId());
   }
 
-  /** Returns where a request takes its locks; null for files only. */
+  /** Returns the name of the request's {@link LockStorage}. Null means lock files only. */
   private static String lockPlace(Metadata headers) {
     boolean sharesTables = TableSettings.usesRemoteMetastore() || TableSettings.cachesFileLists();
     return sharesTables && !headers.containsKey(LOCKS)

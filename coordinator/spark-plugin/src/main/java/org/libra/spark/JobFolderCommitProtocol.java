@@ -72,7 +72,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private transient JobFolder folder;
 
   /**
-   * Whether the job has a committer for object stores, which needs another protocol in its tasks.
+   * Whether the job uses a committer for object stores. Its tasks then need Spark's cloud commit
+   * protocol; see {@link #writeReplace}.
    */
   private transient boolean hasCloudCommitter;
 
@@ -109,7 +110,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   @Override
   public boolean deleteWithJob(FileSystem fs, Path given, boolean recursive) {
-    // Below a bucket's root, Spark's path lacks its file system.
+    // If the table is at the root of a bucket, Spark passes a path without scheme and bucket.
     Path path = fs.makeQualified(given);
     // For a symbolic link, keep Spark's behaviour: delete the link now, and leave its target alone.
     boolean isLink =
@@ -135,8 +136,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     Configuration conf = context.getConfiguration();
     if (!Committers.isKnownToHideUncommittedFiles(found.getClass().getName())) {
-      // Its tasks may write directly into the table. Delete the old files now, as plain Spark does.
-      // At commit time, the new files could be deleted too.
+      // An unknown committer may let tasks write directly into the table. So delete the old files
+      // now, as plain Spark does. A delete at commit time could remove the new files too.
       Committers.recordUnknownCommitter(found.getClass().getName());
       CancellableWrite.beginChangeBeforeCommit();
       for (Path path : replaced) {
@@ -155,7 +156,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         hasCloudCommitter
             ? orThrow(() -> Committers.createCloudCommitter(new Path(table), context, false))
             : super.setupCommitter(context);
-    // The committers of s3a delete the table's whole _temporary, so their jobs keep out of it.
+    // An s3a committer deletes the table's whole _temporary folder. So a job with such a committer
+    // has its job folder in Spark's staging folder instead.
     Path path =
         committer instanceof FileOutputCommitter it
             ? it.getJobAttemptPath(context)
@@ -167,7 +169,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return committer;
   }
 
-  /** Deletes what an OVERWRITE replaces, before the job has begun. */
+  /** Deletes a path that an OVERWRITE replaces, without waiting for the commit. */
   private boolean deleteNow(Path path, Configuration conf) {
     CancellableWrite.beginChangeBeforeCommit();
     beginPublishing();
@@ -185,7 +187,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    // Other committers may delete _temporary, and the lock's files with it.
+    // Use no lock files with unknown or cloud committers. They may delete _temporary, which would
+    // hold those files.
     Supplier<Path> lockFolder =
         folder == null || TableSettings.usesCloudCommitters()
             ? null
@@ -240,7 +243,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         tasks,
         () -> {
           replaced.forEach(path -> orThrow(() -> clear(path, job)));
-          // A job with an exclusive lock has no neighbour that could create the same partition.
+          // Create the partition folders first, because concurrent appends could race to create the
+          // same one. The jobs excluded here hold an exclusive lock, so they cannot race.
           if (!hasCloudCommitter
               && !replacesPartitions
               && replaced.isEmpty()
@@ -293,7 +297,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Makes sure that the locks of this commit and of its statement stay, or throws if one is lost.
+   * Keeps the locks of this commit and of its statement from timing out while files change. Throws
+   * if a lock is already lost.
    */
   private void beginPublishing() {
     try {
@@ -322,8 +327,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Throws if this commit or its statement has lost a lock in files, or one that an operator has
-   * freed.
+   * Throws if this commit or its statement has lost a lock. That can happen even during a commit: a
+   * file lock can time out, and an operator can free a lock in the registry.
    */
   private void beforeStep() {
     try {
@@ -416,7 +421,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    */
   private void removeFolders(JobContext job) {
     try {
-      // Spark's commit deletes the staging folder, where some jobs have their job folder.
+      // After a commit, Spark has already deleted the staging folder. That folder also contains the
+      // job folder of a dynamic partition overwrite or a cloud committer.
       if (!isCommitted) {
         files(job).delete(stagingDir(), true);
       }

@@ -18,33 +18,36 @@ import org.libra.spark.protocol.CancelledWriteStatus;
  * after its first commit.
  */
 public final class CancellableWrite {
-  /** What a cancellation finds. */
+  /** The progress of the write. It determines how the write can be cancelled safely. */
   public enum Phase {
     /** Spark analyses the statement. */
     PLANNING,
-    /** It runs, and will call {@link #beginCommit} before it changes anything. */
+    /** The write is running, and will call {@link #beginCommit} before it changes anything. */
     CHECKS_CANCEL_BEFORE_COMMIT,
     /**
-     * It runs, and commits once after its last job, but may not ask. Iceberg does not ask if it
-     * only deletes whole files.
+     * The write is running, and commits once, after its last job. It might not call {@link
+     * #beginCommit} first: Iceberg bypasses that call if it only deletes whole files.
      */
     COMMITS_AFTER_JOBS,
-    /** It runs, and the coordinator judges it by its text. */
+    /**
+     * The write is running, but the plug-in cannot see its commit. The coordinator decides from the
+     * statement's text how to treat a cancellation.
+     */
     COMMIT_NOT_TRACKED,
-    /** It may have changed something, even if one of its jobs fails. */
+    /** The write may already have changed the table, even if one of its jobs fails. */
     MAY_HAVE_CHANGED_DATA,
     COMMITTING
   }
 
   /**
-   * A write that still runs this long after its cancellation hangs outside of a job. Its thread is
-   * then interrupted.
+   * If a write still runs this long after its jobs were cancelled, it is assumed to hang outside a
+   * job. Spark may then interrupt its thread.
    */
   private static final long HANGS_AFTER_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   /**
-   * The writes by {@code SESSION/OPERATION}. A client can name any operation id, but only its own
-   * session.
+   * All writes, keyed by {@code SESSION/OPERATION}. The key includes the session, so that a client
+   * cannot cancel another session's write by sending its operation id.
    */
   private static final Map<String, CancellableWrite> ALL = BoundedMaps.withMaxSize(100_000);
 
@@ -62,7 +65,7 @@ public final class CancellableWrite {
     return ALL.computeIfAbsent(currentKey(), id -> new CancellableWrite());
   }
 
-  /** Returns the write of this thread's operation; null if it is no single write. */
+  /** Returns the write of this thread's operation; null if the operation is not a single write. */
   public static CancellableWrite current() {
     return ALL.get(currentKey());
   }
@@ -74,8 +77,8 @@ public final class CancellableWrite {
   }
 
   /**
-   * Ends the planning. Later calls change nothing, because they come from commands inside the
-   * write.
+   * Moves from {@code PLANNING} to the given phase. Only the first call counts, because later calls
+   * come from commands nested in the write.
    */
   public synchronized void beginRunning(Phase next) {
     if (phase == Phase.PLANNING) {
@@ -86,7 +89,8 @@ public final class CancellableWrite {
   /**
    * Call this just before a write becomes visible. It throws if the statement was cancelled.
    *
-   * @return what makes the write cancellable again, if this attempt has certainly changed nothing
+   * @return an action that makes the write cancellable again. Run it only if the commit attempt has
+   *     certainly changed nothing
    */
   public static Runnable beginCommit() {
     CancellableWrite write = current();
@@ -112,7 +116,10 @@ public final class CancellableWrite {
     }
   }
 
-  /** Returns the phase before. */
+  /**
+   * Enters the given phase and returns the previous one, or throws if the write was cancelled. Once
+   * the commit has begun, this neither changes the phase nor throws.
+   */
   private synchronized Phase enter(Phase next) {
     Phase before = phase;
     if (phase != Phase.COMMITTING) {
@@ -125,7 +132,8 @@ public final class CancellableWrite {
   }
 
   /**
-   * Cancels any operation as far as that is safe.
+   * Cancels the jobs and lock waits of a write, unless its commit has begun. For an operation that
+   * is not a single write, this does so only if {@code onlyJobs} is set.
    *
    * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
    * @return whether Spark may also interrupt the operation's thread
@@ -148,7 +156,7 @@ public final class CancellableWrite {
     return !onlyJobs && (write == null || !write.isEnding());
   }
 
-  /** Returns false if it is too late. */
+  /** Records the cancellation. Returns false if the commit has already begun. */
   private synchronized boolean markCancelled() {
     if (cancelledAt == null) {
       cancelledAt = System.nanoTime();
@@ -177,14 +185,18 @@ public final class CancellableWrite {
         };
   }
 
-  /** Says how far an interrupted operation had come; null if this class cannot tell. */
+  /**
+   * Marks a write as cancelled, and returns how far it had progressed. Returns null if the
+   * operation is not a single write, or if its commit is not tracked.
+   */
   public static CancelledWriteStatus markCancelledAndGetStatus(String sessionAndOperation) {
     CancellableWrite write = ALL.get(sessionAndOperation);
     if (write == null) {
       return null;
     }
     synchronized (write) {
-      // The interrupt may have come another way. The answer must stay true.
+      // The interrupt may have bypassed cancelOperation. Mark the write here too, so that it cannot
+      // commit after this method has answered "before-commit".
       write.markCancelled();
       return switch (write.phase) {
         case PLANNING, CHECKS_CANCEL_BEFORE_COMMIT ->

@@ -54,7 +54,7 @@ public final class LockWaits {
     }
   }
 
-  /** Throws the error of a cancelled job, which clients and coordinators know. */
+  /** Throws Spark's error for a cancelled job, because clients and coordinators recognize it. */
   static RuntimeException failAsCancelled() {
     return Errors.throwUnchecked(
         SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, DriverContext.operationId()));

@@ -28,7 +28,7 @@ public final class CallStack {
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
-  /** The classes that run statements as a part of something larger. */
+  /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
   private static final Pattern NESTING_CLASSES =
       Pattern.compile(
           "[.](scripting|ml|pipelines)[.]|SqlScripting|CommandExec$|Procedure$|Plugin$");
@@ -44,9 +44,9 @@ public final class CallStack {
   private CallStack() {}
 
   /**
-   * Returns whether this thread plans the statement that a client has sent. False for a statement
-   * inside a script, a command or a procedure, and for what a library does for a request, such as
-   * saving a model.
+   * Returns whether this thread plans the statement that a client has sent. Returns false for a
+   * statement nested in a script, command or procedure, and for one that a library runs internally,
+   * for example to save an ML model.
    */
   public static boolean isPlanningTopLevelStatement() {
     return has(ExecuteThreadRunner.class.getName()::equals, (type, method) -> true)
@@ -106,7 +106,7 @@ public final class CallStack {
             });
   }
 
-  /** Returns whether Delta or Iceberg is running a plan for itself, such as a read of its log. */
+  /** Returns whether Delta or Iceberg is running an internal plan, such as a read of its log. */
   public static boolean isInDeltaOrIceberg() {
     return has(
         type ->

@@ -19,9 +19,9 @@ import scala.Tuple2;
 /**
  * Lets the plug-in run code around each write to the log of a Delta table.
  *
- * <p>That takes a subclass of Delta's default log store. The plug-in is built without Delta, and
- * its class loader may not see Delta's classes. So the subclass is compiled here, with the compiler
- * that Spark brings.
+ * <p>This requires a subclass of Delta's default log store. The plug-in is built without Delta, and
+ * its class loader may not see Delta's classes. So the subclass is compiled at run time with
+ * Janino, the compiler that ships with Spark.
  */
 public final class DeltaLogStore {
   public static final String DELTA_PACKAGE = "org.apache.spark.sql.delta.";
@@ -31,8 +31,8 @@ public final class DeltaLogStore {
   private static final String OWN_CLASS = DELTA_PACKAGE + "storage.LibraLogStore";
 
   /**
-   * The setting that names Delta's log store. Without the prefix {@code spark.} it stays in the
-   * driver. Executors only read the log.
+   * The setting that names Delta's log store. The key omits the prefix {@code spark.}, so that
+   * Spark does not send it to executors. They lack the subclass, and only read the log.
    */
   private static final String SETTING = "delta.logStore.class";
 
@@ -81,11 +81,11 @@ public final class DeltaLogStore {
   private DeltaLogStore() {}
 
   /**
-   * Makes Delta use the subclass. Does nothing without Delta, or if the operator has chosen another
-   * log store.
+   * Makes Delta use the plug-in's log store. Does nothing if Delta is absent, or if the operator
+   * has chosen another log store.
    *
-   * @param around runs before a file of the log is written, and returns what runs afterwards. That
-   *     gets the write's error or null, and must throw the error
+   * @param around is called before each write of a log file, and returns a callback to run after
+   *     the write. The callback receives the write's error, which it must rethrow, or null
    */
   public static synchronized void install(
       SparkConf conf, Function<Path, Consumer<Throwable>> around) {
@@ -96,7 +96,8 @@ public final class DeltaLogStore {
               .filter(it -> it._1().matches("(spark[.])?delta[.]logStore[.](class|.*[.]impl)"))
               .toList();
       for (Tuple2<String, String> setting : chosen) {
-        // Old guides name the store for S3, which is the default today.
+        // Respect a custom log store. S3SingleDriverLogStore does not count as one: old guides tell
+        // users to set it, but it is now Delta's default for S3.
         if (!setting._2().matches(".*[.](S3SingleDriver|Delegating|Libra)LogStore")) {
           problem = setting._1() + " is " + setting._2();
           return;

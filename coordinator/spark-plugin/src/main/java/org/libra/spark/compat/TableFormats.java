@@ -31,7 +31,7 @@ public final class TableFormats {
   }
 
   /**
-   * A table as Delta's commands hold it.
+   * The catalog entry and the folder of a Delta table.
    *
    * @param entry empty if the statement names the table by its path
    */
@@ -64,7 +64,10 @@ public final class TableFormats {
     return new DeltaTable(entry, callGetterChain(log, "dataPath").toString());
   }
 
-  /** Returns the version that a scan would read now; empty if it does not follow a Delta log. */
+  /**
+   * Returns the id and version of the Delta table that a scan would read now. Returns "" if the
+   * file index does not follow a Delta log.
+   */
   public static String deltaSnapshotVersion(FileIndex files) {
     if (!files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")) {
       return "";
@@ -81,8 +84,8 @@ public final class TableFormats {
   public record IcebergTable(String name, Map<String, String> properties) {}
 
   /**
-   * Returns the Iceberg table that has the data of this table, which may be one of its branches or
-   * metadata tables. Null for other formats.
+   * Returns the underlying Iceberg table of a Spark table. For a branch or a metadata table, this
+   * is the table that it belongs to. Returns null for other formats.
    */
   public static IcebergTable baseIcebergTable(Table table) {
     if (table == null || !table.getClass().getName().startsWith(ICEBERG + "spark.source.")) {
@@ -103,13 +106,16 @@ public final class TableFormats {
   /** Returns the folder that an identifier of Iceberg names; null if it is a name in a catalog. */
   public static String icebergFolder(Identifier identifier) {
     boolean isPath = identifier.getClass().getName().equals(ICEBERG + "spark.PathIdentifier");
-    // A branch or a metadata table can follow the folder.
+    // Remove a "#name" suffix, which selects a branch or a metadata table.
     return isPath
         ? callGetterChain(identifier, "location").toString().replaceFirst("#[^#]+\\z", "")
         : null;
   }
 
-  /** Returns the properties of a view. Its class differs between versions of Spark. */
+  /**
+   * Returns the properties of a view. This uses reflection, because the class that represents a
+   * view differs between Spark versions.
+   */
   public static Map<String, String> viewProperties(CatalogPlugin catalog, Identifier view) {
     try {
       Object found =
@@ -136,7 +142,8 @@ public final class TableFormats {
   public static void setIcebergSnapshotProperty(String key, String value) {
     try {
       ClassLoader loader = Utils.getContextOrSparkClassLoader();
-      // Iceberg's public method takes the commit as a function, but a rule returns before it.
+      // Set Iceberg's private thread-local directly. The public API must wrap the commit in a
+      // callback. A Spark rule cannot do that, because it returns before the commit begins.
       Field field =
           Class.forName(ICEBERG + "spark.CommitMetadata", true, loader)
               .getDeclaredField("COMMIT_PROPERTIES");
@@ -146,7 +153,7 @@ public final class TableFormats {
       entries.put(key, value);
       summary.set(entries);
     } catch (ClassNotFoundException noIceberg) {
-      // Then there are no such commits.
+      // Iceberg is not installed, so there are no snapshots to annotate.
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Iceberg has another CommitMetadata", error);
     }

@@ -10,18 +10,22 @@ import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Folders;
 
 /**
- * Makes the commits of Delta tables safe between servers, and their cancellation exact.
+ * Keeps servers from overwriting each other's Delta commits, and tells {@link CancellableWrite}
+ * when a commit begins.
  *
- * <p>Delta commits by creating the next file of the table's log. On S3 and on local disks it first
- * looks whether that file exists, and then writes it. Two servers can both find none, and the
- * second then replaces the commit of the first. Under a lock on the file's name, the second finds
- * the file and tries the next number.
+ * <p>Delta commits by creating the next numbered file in the table's log. On S3 and on local disks
+ * it first checks that the file does not exist, and then writes it. Two servers can both pass the
+ * check, and the second then overwrites the first one's commit. This class locks the file's name,
+ * so the second server finds the file and tries the next number.
  */
 public final class DeltaCommits {
-  /** The number of a commit. An id follows it if a catalog coordinates the commits. */
+  /**
+   * Matches the name of a commit file: the commit number, followed by an id if a catalog
+   * coordinates the commits.
+   */
   private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
 
-  /** These file systems refuse the second writer of a file by themselves. */
+  /** These file systems need no lock, because they let only one writer create a given file. */
   private static final Pattern SAFE_FILES = Pattern.compile("(hdfs|viewfs|abfss?|gs):.*");
 
   private DeltaCommits() {}
@@ -49,7 +53,8 @@ public final class DeltaCommits {
   private static Consumer<Throwable> afterWrite(Runnable release, Runnable allowCancel) {
     return failure -> {
       release.run();
-      // Another commit was first. The next attempt may have to wait for a lock.
+      // Another commit has taken this number, so nothing was changed. Allow cancellation again,
+      // because Delta's retry may have to wait for a lock.
       if (failure instanceof FileAlreadyExistsException) {
         allowCancel.run();
       }

@@ -20,12 +20,13 @@ import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Lets the writes to an Iceberg table commit one after the other, and tells {@link
- * CancellableWrite} when a commit begins.
+ * Runs each commit to an Iceberg table under a lock, and tells {@link CancellableWrite} when a
+ * commit begins.
  *
- * <p>Iceberg relies on its catalog to refuse the second of two commits, but some catalogs accept
- * both and keep one. With a sound catalog, many writers can run out of retries. The lock cures
- * both. It can time out, so a dead server never blocks an Iceberg table.
+ * <p>Iceberg relies on its catalog to reject the second of two concurrent commits, but some
+ * catalogs accept both and lose one. Even with a correct catalog, competing writers can run out of
+ * retries. The lock prevents both problems. It can time out, so a dead server cannot keep the table
+ * locked.
  */
 public final class IcebergCommits extends SparkStrategy {
   private static final String WRITE_FIELD = "write";
@@ -36,7 +37,8 @@ public final class IcebergCommits extends SparkStrategy {
     if (plan instanceof V2WriteCommand command
         && command.table() instanceof DataSourceV2Relation relation) {
       int field = plan.productElementNames().indexOf(WRITE_FIELD);
-      // A proxy is in another package, so the copy goes on to Spark's own strategy.
+      // Wrap only Iceberg's own Write. The wrapper is in another package, so this strategy skips
+      // the copied plan, and Spark's own strategy plans it.
       if (field >= 0
           && plan.productElement(field) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
@@ -50,7 +52,7 @@ public final class IcebergCommits extends SparkStrategy {
     return CollectionConverters.asScala(plans).toList();
   }
 
-  /** Wraps a Write of Spark, and the BatchWrite that it creates. */
+  /** Wraps a Write and the BatchWrite that it creates, so that the commit takes the named lock. */
   @SuppressWarnings("try")
   private static Object withLock(Object write, String name) {
     return ForwardingProxy.create(

@@ -11,15 +11,15 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Sends the table locks of a batch's program to the coordinators. The program does this itself,
- * because it can outlive its driver.
+ * Reports the table locks of a batch program to the coordinators. This runs in the program's own
+ * process, because the program can outlive the {@code BatchDriver} that started it.
  */
 public final class BatchLockReporter {
   private static final Logger LOG = LoggerFactory.getLogger(BatchLockReporter.class);
 
   /**
-   * The environment variable with four words: the lock storage, a URL path, a secret and the
-   * coordinators.
+   * The environment variable that says how to report locks. It has four fields, separated by
+   * spaces: the lock storage, a URL path, a secret and the coordinators' addresses.
    */
   private static final String VARIABLE = "SPARK_LIBRA_LOCKS";
 
@@ -30,8 +30,8 @@ public final class BatchLockReporter {
   private BatchLockReporter() {}
 
   /**
-   * Starts the thread that sends the locks. Does nothing if it runs, or if the cluster keeps no
-   * locks yet.
+   * Starts the thread that reports the locks. Does nothing if the thread is already running, or if
+   * the cluster has no lock registry yet.
    */
   public static synchronized void ensureStarted() {
     if (isStarted || System.getenv(VARIABLE) == null) {

@@ -49,8 +49,8 @@ public final class ExceptionExtractor {
         lines.add(line.length() > MAX_LINE ? line.substring(0, MAX_LINE) : line);
       }
     }
-    // Drop lines after the first until the text fits. Java names the exception in the first line,
-    // and Python in the last.
+    // If there are too many lines, keep the first line and the last ones. Java prints the
+    // exception's name at the start of a stack trace, and Python prints it at the end.
     while (lines.size() > MAX_LINES) {
       lines.remove(1);
     }

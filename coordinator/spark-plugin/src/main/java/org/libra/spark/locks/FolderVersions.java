@@ -9,8 +9,8 @@ import java.util.TreeMap;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
- * This process's copy of the versions that the registry has for folders. Each name of a folder ends
- * with a slash.
+ * A local copy of the folder versions in Libra's registry. A folder gets a new version with each
+ * write, which tells readers that their cached file lists are stale. Folder names end with a slash.
  */
 public final class FolderVersions {
   /**
@@ -56,8 +56,8 @@ public final class FolderVersions {
   }
 
   /**
-   * Returns the newest version of this folder and of those above and below it. Null while one of
-   * them changes.
+   * Returns the newest version among this folder, its ancestors and its descendants. Returns null
+   * while a write is changing any of them.
    */
   Version of(String folder) {
     if (changing.stream().anyMatch(it -> it.startsWith(folder) || folder.startsWith(it))) {

@@ -14,22 +14,25 @@ import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
- * The locks that this process has in the registry of a Libra cluster, and the versions of folders
- * there.
+ * Tracks this process's locks in the registry of a Libra cluster, and caches the registry's folder
+ * versions.
  *
- * <p>This class sends nothing itself. A coordinator, or a thread of a batch, calls {@link
- * #awaitNextReport} again and again. Each report has all locks, so a lost or repeated message does
- * no harm.
+ * <p>This class sends nothing itself. A coordinator polls {@link #awaitNextReport}; in a batch
+ * program, a background thread does. Each report lists all locks of this process, so a lost or
+ * repeated message does no harm.
  */
 public final class LockRegistryClient {
-  /** Tells this process from an earlier one at the same address. */
+  /** A random id that distinguishes this process from an earlier one at the same address. */
   private static final String PROCESS = UUID.randomUUID().toString();
 
   private static final long POLL_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final long WAITING_POLL_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
   private static final long RENEW_NANOS = TimeUnit.SECONDS.toNanos(3);
 
-  /** How long readers and releases wait for an answer. Both are right without one. */
+  /**
+   * How long {@link #versionOf} and {@link Lock#release} wait for the registry's answer. A timeout
+   * is safe: the reader lists the files again, and a later report delivers the release.
+   */
   private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final Set<Lock> locks = new LinkedHashSet<>();
@@ -37,7 +40,10 @@ public final class LockRegistryClient {
   private long sequence;
   private long answeredSequence;
 
-  /** The sequence number with which a reader has last asked for versions. */
+  /**
+   * The sequence number of the report that {@link #versionOf} triggered at {@link #askedAt}. Once
+   * that report is answered, the cached folder versions include all writes up to that time.
+   */
   private long askedSequence;
 
   // These times are values of System.nanoTime.
@@ -59,7 +65,8 @@ public final class LockRegistryClient {
   public synchronized ProcessReport awaitNextReport(RegistryResponse answer)
       throws InterruptedException {
     calledAt = System.nanoTime();
-    // Otherwise the coordinator does not know this process yet, and must hear of it at once.
+    // An answer with another process id means that the coordinator does not know this process yet.
+    // In that case, ignore the answer and report without waiting.
     if (answer == null || answer.process().equals(PROCESS)) {
       if (answer != null && answer.sequence() >= answeredSequence) {
         accept(answer);
@@ -107,7 +114,8 @@ public final class LockRegistryClient {
   public synchronized FolderVersions.Version versionOf(String folder, long since)
       throws InterruptedException {
     if (freshAt - since < 0) {
-      // During an outage only the first readers wait.
+      // An earlier request has timed out and is still unanswered. Give up at once, so that an
+      // outage does not delay every reader.
       if (answeredSequence < askedSequence && System.nanoTime() - askedAt > ANSWER_NANOS) {
         return null;
       }
@@ -129,8 +137,9 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Asks for a lock that blocks nobody. The folders have no version while it is held, and then a
-   * new one.
+   * Tells the registry that files in these folders are about to change, so that readers stop using
+   * their cached file lists. The returned lock blocks no other lock. While it is held, {@link
+   * #versionOf} returns null for the folders. Releasing it gives them a new version.
    */
   public synchronized Lock announceFolderChanges(List<String> folders) {
     return new Lock("", false, folders);
@@ -162,7 +171,7 @@ public final class LockRegistryClient {
     private boolean isPublishing;
     private long ticket;
 
-    /** The first sequence number whose report has the present state of this lock. */
+    /** The sequence number of this lock's last change. Answers to older reports are ignored. */
     private long changedIn = id;
 
     private volatile boolean isLost;
@@ -185,7 +194,8 @@ public final class LockRegistryClient {
       if (ticket != 0) {
         isLost |= queued == null || queued.ticket() != ticket;
       } else if (queued == null) {
-        // This process was silent while it waited. It joins the queue again.
+        // The registry has dropped the waiting request, because this process did not report in
+        // time. Request the lock again.
         changedIn = nextSequence();
       } else {
         waitsFor = queued.waitsFor();
@@ -193,14 +203,12 @@ public final class LockRegistryClient {
       }
     }
 
-    /** Returns the operations or batches that come first. */
+    /** Returns the operations or batches that are ahead of this lock in the queue. */
     public List<String> waitsFor() {
       return waitsFor;
     }
 
-    /**
-     * Waits until the lock is held. Without a quorum of coordinators, it waits until there is one.
-     */
+    /** Waits until the lock is held. There is no timeout, even if the coordinators are down. */
     public void awaitAcquired() throws IOException, InterruptedException {
       synchronized (LockRegistryClient.this) {
         await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
@@ -209,7 +217,8 @@ public final class LockRegistryClient {
     }
 
     /**
-     * Waits until the registry has agreed that no timeout frees this lock.
+     * Asks the registry not to let this lock time out, and waits for the confirmation. Call this
+     * before deleting or renaming files.
      *
      * @throws IOException if the lock is already lost
      */
@@ -239,7 +248,8 @@ public final class LockRegistryClient {
         locks.remove(this);
         long released = nextSequence();
         try {
-          // If this process died before the registry has heard of it, the table would stay locked.
+          // Wait until the registry confirms the release. If this process died with the release
+          // unreported, the table would stay locked.
           await(() -> answeredSequence >= released, name.isEmpty() ? 0 : ANSWER_NANOS);
         } catch (InterruptedException cancelled) {
           Thread.currentThread().interrupt();

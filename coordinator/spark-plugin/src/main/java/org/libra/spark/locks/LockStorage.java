@@ -8,8 +8,9 @@ import org.libra.spark.common.DriverContext;
 /**
  * Says where a statement or a batch keeps the locks and versions of tables.
  *
- * @param registry null if no cluster has named one, as coordinators of an older release do not
- * @param hasFiles whether they are also kept in files, where older plug-ins look for them
+ * @param registry the client of the cluster's lock registry; null if no coordinator has named a
+ *     registry. Coordinators of older releases never name one
+ * @param hasFiles whether locks and versions are kept in files, where older plug-ins expect them
  */
 public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
   /**
@@ -19,8 +20,9 @@ public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
   public static final String LOCAL_PROPERTY_KEY = "libra.locks";
 
   /**
-   * The storage of a request that names none, because it comes from an older coordinator or
-   * directly from a client: files, and the registry that has last called this server.
+   * The fallback for a request without a lock storage header, which comes from an older coordinator
+   * or directly from a client. Such a request uses both lock files and the registry that polled
+   * this server most recently.
    */
   public static final String FILES_AND_LAST_REGISTRY = "last";
 
@@ -60,7 +62,8 @@ public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
   }
 
   /**
-   * Returns false if other writers may keep their versions in a registry that this storage lacks.
+   * Returns whether this storage sees the table versions of all writers. It does not if it uses
+   * only files while other statements on this server use a registry.
    */
   public boolean hasVersionsOfAllWriters() {
     return registry != null || REGISTRIES.isEmpty();

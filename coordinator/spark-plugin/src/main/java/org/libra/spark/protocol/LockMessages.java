@@ -17,11 +17,12 @@ public final class LockMessages {
       String process, long sequence, List<RequestedLock> locks, long knownVersion) {}
 
   /**
-   * One lock of a report.
+   * A lock that this process holds or waits for.
    *
-   * @param name ends with a slash for a folder; empty if the lock only announces changes
-   * @param isPublishing whether the owner wants to delete or rename files now
-   * @param changes the folders that get a new version when the lock ends
+   * @param name what is locked. A folder's name ends with a slash. The name is empty if the lock
+   *     only announces {@code changes}
+   * @param isPublishing whether the owner is about to change files, so the lock must not time out
+   * @param changes the folders that get a new version when the lock is released
    * @param ticket the queue number with which this process got the lock; 0 while it waits
    */
   public record RequestedLock(
@@ -34,12 +35,13 @@ public final class LockMessages {
       long ticket) {}
 
   /**
-   * The state of Libra's registry after the report with this process and sequence number.
+   * The registry's answer to a {@link ProcessReport}. {@code process} and {@code sequence} identify
+   * that report.
    *
    * @param locks the locks of the report, without those that are lost
-   * @param versions the folders that have changed since the report's known version
-   * @param versionFloor no folder has a lower version
-   * @param changing the folders whose files change now
+   * @param versions the new version of each folder changed since the report's {@code knownVersion}
+   * @param versionFloor the minimum version of all folders, including those that are not listed
+   * @param changing the folders whose files are being changed
    */
   public record RegistryResponse(
       String registryId,

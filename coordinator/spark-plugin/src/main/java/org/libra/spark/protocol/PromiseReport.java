@@ -1,7 +1,7 @@
 package org.libra.spark.protocol;
 
 /**
- * Says whether one of Libra's promises holds on this server.
+ * Says whether one of Libra's guarantees ("promises") holds with this server's configuration.
  *
  * @param state {@code holds}, {@code limited} or {@code off}
  * @param reason where the promise does not hold, and why

@@ -77,8 +77,9 @@ public final class Protocol {
   public static final String SESSION_CHANGES_KEY_PREFIX = "libra.session/";
 
   /**
-   * The leader sets this key to a {@link LockMessages.RegistryResponse}, and gets the next {@link
-   * LockMessages.ProcessReport} within two seconds.
+   * The config key for polling this server's locks. The leading coordinator sets it to a {@link
+   * LockMessages.RegistryResponse}, and gets the next {@link LockMessages.ProcessReport} within two
+   * seconds.
    */
   public static final String LOCK_EXCHANGE_KEY = "libra.locks";
 
@@ -86,8 +87,9 @@ public final class Protocol {
   public static final String PROMISES_KEY = "libra.promises";
 
   /**
-   * The prefix of the key that returns a {@link CancelledWriteStatus}, or null. {@code
-   * SESSION/OPERATION} follows.
+   * The prefix of the config key that marks a write as cancelled and returns its {@link
+   * CancelledWriteStatus}, or null if that is unknown. {@code SESSION/OPERATION} follows the
+   * prefix.
    */
   public static final String CANCELLED_WRITE_STATUS_KEY_PREFIX = "libra.stopped-write/";
 

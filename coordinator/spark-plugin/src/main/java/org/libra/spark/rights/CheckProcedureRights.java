@@ -26,7 +26,7 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
    * The Iceberg procedures that the owner of a table may call. Each affects only the table that its
    * first argument names.
    */
-  private static final Set<String> OF_TABLES =
+  private static final Set<String> OWNER_PROCEDURES =
       Set.of(
           "cherrypick_snapshot",
           "compute_partition_stats",
@@ -42,11 +42,15 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
           "rollback_to_timestamp",
           "set_current_snapshot");
 
-  /** Those that only read this table. */
-  private static final Set<String> OF_READERS = Set.of("ancestors_of", "create_changelog_view");
+  /** The Iceberg procedures that only read the table in their first argument. They need SELECT. */
+  private static final Set<String> READ_PROCEDURES =
+      Set.of("ancestors_of", "create_changelog_view");
 
-  /** Those whose arguments can name any file that Spark can reach. So they need CODE too. */
-  private static final Set<String> OF_ALL_FILES =
+  /**
+   * The Iceberg procedures whose arguments can name any file that Spark can reach. They bypass
+   * table rights just as user code can, so the caller also needs the CODE right.
+   */
+  private static final Set<String> ANY_FILE_PROCEDURES =
       Set.of("add_files", "migrate", "register_table", "rewrite_table_path", "snapshot");
 
   private final SparkSession session;
@@ -84,21 +88,23 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
     }
     String name = procedure.nameParts().last().toLowerCase(Locale.ROOT);
     Securable catalog = names.catalog(CollectionConverters.asJava(procedure.nameParts()));
-    String argument = OF_TABLES.contains(name) || OF_READERS.contains(name) ? table(call) : null;
+    String argument =
+        OWNER_PROCEDURES.contains(name) || READ_PROCEDURES.contains(name) ? table(call) : null;
     List<String> table = argument == null ? null : names.tableIn(catalog, argument);
     if (table == null) {
       needs.addOwnership(catalog, caller);
     } else {
-      needs.addTable(table, OF_READERS.contains(name) ? Right.SELECT : Right.OWN, caller);
+      needs.addTable(table, READ_PROCEDURES.contains(name) ? Right.SELECT : Right.OWN, caller);
     }
-    if (OF_ALL_FILES.contains(name) || (name.equals("remove_orphan_files") && namesFiles(call))) {
+    if (ANY_FILE_PROCEDURES.contains(name)
+        || (name.equals("remove_orphan_files") && namesFiles(call))) {
       needs.need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
 
   /**
-   * Returns whether {@code remove_orphan_files} is told where to look. Its third argument is a
-   * folder.
+   * Returns whether a call of {@code remove_orphan_files} could delete files outside its table. It
+   * could if it passes {@code location} (the third argument) or {@code file_list_view}.
    */
   private static boolean namesFiles(Call call) {
     return call.args().count(it -> !(it instanceof NamedArgumentExpression)) > 2

@@ -30,14 +30,19 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Checks before analysis what Delta and Iceberg would hide from {@link RightsCheck}.
+ * Checks rights before analysis, in the cases where Delta or Iceberg would bypass {@link
+ * RightsCheck}.
  *
- * <p>The plans that a format runs for itself need no rights. But it puts texts of users into them,
- * such as constraints. What was checked with the user's statement is resolved by then. So all that
- * is unresolved in such a plan must be harmless, or else the user needs the right CODE.
+ * <p>The internal plans of these formats are exempt from rights checks. But they can contain SQL
+ * that a user wrote, such as a table constraint. The parts that were checked with the user's
+ * statement are already resolved, so any unresolved part is unchecked. If such a part could read
+ * data or run code, the user needs the CODE right.
  */
 public final class CheckTableFormatRights extends Rule<LogicalPlan> {
-  /** With this setting, a Delta table can stand for any other. */
+  /**
+   * This setting lets a Delta table redirect to any other table, which bypasses that table's
+   * rights. So a user needs the CODE right while it is on.
+   */
   private static final String REDIRECTS = "spark.databricks.delta.enableTableRedirectFeature";
 
   private final SparkSession session;
@@ -54,10 +59,10 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
     plan.foreach(
         node -> {
           if (node instanceof CreateTableLikeCommand) {
-            // Delta's command for this does not name the source any more.
+            // Check now, because Delta replaces this command with one that omits the source table.
             needs.add(node, caller);
           } else if (node.getClass().getSimpleName().equals("CloneTableStatement")) {
-            // In other catalogs than Spark's own, Delta creates the clone during analysis.
+            // Check now: outside Spark's own catalog, Delta creates the clone during analysis.
             UnresolvedRelation clone = TableFormats.callGetterChain(node, "target");
             needs.addCreation(CollectionConverters.asJava(clone.multipartIdentifier()), caller);
           }
@@ -75,7 +80,7 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
   }
 
   private boolean followsRedirects(LogicalPlan plan) {
-    // Let the user take the setting back.
+    // Allow SET and RESET, so that the user can turn the setting off again.
     return Boolean.parseBoolean(session.conf().get(REDIRECTS, "false").trim())
         && !(plan instanceof SetCommand || plan instanceof ResetCommand);
   }
@@ -95,13 +100,20 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
     return expression instanceof ExpressionWithUnresolvedIdentifier;
   }
 
-  /** For {@code replaceUsing}, Delta builds a subquery that filters the user's rows. */
+  /**
+   * Returns whether a node of a subquery runs a script, or is unresolved and so could read an
+   * unchecked table. Unresolved Filter and Project nodes are allowed: they name no table, and Delta
+   * builds them for its write option {@code replaceUsing}.
+   */
   private static boolean isUncheckedNode(LogicalPlan node) {
     return node instanceof ScriptTransformation
         || !(node.resolved() || node instanceof Filter || node instanceof Project);
   }
 
-  /** A session can have a function of its own with the name of a built-in one. */
+  /**
+   * Returns whether this is a built-in function that runs no user code. The name alone does not
+   * prove that, because a session's own function can shadow a built-in one.
+   */
   private boolean isHarmless(UnresolvedFunction function) {
     String name = function.nameParts().mkString(".").toLowerCase(Locale.ROOT);
     Option<ExpressionInfo> builtIn =

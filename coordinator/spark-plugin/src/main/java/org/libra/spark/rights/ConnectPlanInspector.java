@@ -77,7 +77,8 @@ public final class ConnectPlanInspector {
       if (ConnectMessages.USER_CODE_MESSAGES.contains(type)) {
         needs.add(code);
       } else if (message instanceof Any it && it.getTypeUrl().contains("delta.connect.")) {
-        // Delta's extension of Spark Connect calls Delta directly, and not always through a plan.
+        // Require CODE, because Delta's Spark Connect extension can call Delta directly, without a
+        // plan whose rights could be checked.
         needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
         needs.add(

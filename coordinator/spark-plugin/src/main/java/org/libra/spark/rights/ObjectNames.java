@@ -31,7 +31,7 @@ final class ObjectNames {
     return Securable.catalogObject(Securable.Kind.TABLE, fullName(name), null);
   }
 
-  /** Returns the full name of a table. It keeps its spelling, which matters to some catalogs. */
+  /** Returns the full name of a table. Case is kept, because some catalogs are case-sensitive. */
   List<String> fullName(List<String> name) {
     List<String> all = new ArrayList<>();
     if (name.size() == 1) {
@@ -42,7 +42,10 @@ final class ObjectNames {
     return all;
   }
 
-  /** Returns the full name of the table in a procedure's argument; null if it is not certain. */
+  /**
+   * Returns the full name of the table in a procedure's argument. Returns null if the argument
+   * cannot be parsed, or if its schema is ambiguous.
+   */
   List<String> tableIn(Securable catalog, String table) {
     try {
       List<String> name =

@@ -18,12 +18,12 @@ import org.libra.spark.grants.Caller;
 import scala.Option;
 import scala.collection.immutable.Map;
 
-/** Names the user in the commits of Delta and Iceberg, and as the owner of Iceberg's views. */
+/** Records the user's name in Delta and Iceberg commits, and as the owner of Iceberg views. */
 public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
   /** The setting with the name of a batch's user. */
   public static final String BATCH_USER_KEY = "spark.libra.user";
 
-  /** Iceberg gives this property to a Hive metastore as the owner. */
+  /** The property whose value Iceberg stores as the owner in a Hive metastore. */
   private static final String METASTORE_OWNER = "hive.metastore.table.owner";
 
   private final SparkSession session;
@@ -33,9 +33,9 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
   }
 
   /**
-   * Delta has no way to fill the column {@code userName}, so the name goes into {@code
-   * userMetadata}. The setting is a variable, because several users can write in one session at the
-   * same time.
+   * Makes Delta record the user in the {@code userMetadata} column of a table's history, because
+   * {@code userName} cannot be set. The value is a variable that is resolved for each commit,
+   * because several users can write in one session at the same time.
    */
   public static void configureDeltaUserMetadata(SparkConf conf) {
     if (conf.get("spark.sql.extensions", "").contains("io.delta.")) {
@@ -45,7 +45,8 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    // The constructor cannot do this: it runs while Spark builds the session's state.
+    // Define the variable ${libra:user}. The constructor cannot do so, because it runs while Spark
+    // is still building the session state.
     session.sessionState().conf().reader().bind("libra", key -> Option.apply(user()));
     if (plan.exists(RecordUserInTableFormats::mayCommit)) {
       TableFormats.setIcebergSnapshotProperty("libra.user", user());
@@ -60,7 +61,10 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
         || SparkClasses.STREAM_WRITE_NODES.contains(node.getClass().getSimpleName());
   }
 
-  /** Spark's current user will not do: {@link KeepOwnerOnReplace} sets it to a table's owner. */
+  /**
+   * Returns the user who sent the statement or batch. Spark's current user can differ, because
+   * {@link KeepOwnerOnReplace} sets it to the table's owner.
+   */
   private String user() {
     String caller = Caller.current().name();
     return caller.isEmpty() ? session.sparkContext().conf().get(BATCH_USER_KEY, "") : caller;

@@ -98,7 +98,10 @@ public final class RequiredRights {
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
-  /** The properties of a view of Iceberg that say what it reads, and with whose rights. */
+  /**
+   * The properties that determine what an Iceberg view reads, and with whose rights. Only
+   * administrators may change them.
+   */
   private static final Pattern VIEW_MEANING =
       Pattern.compile("view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner");
 
@@ -129,7 +132,10 @@ public final class RequiredRights {
   private final Set<Securable> reads = new HashSet<>();
   private final Set<Securable> writes = new HashSet<>();
 
-  /** Counts the calls of {@link #need}, also those that repeat a right. */
+  /**
+   * Counts the calls of {@link #need}, to detect whether a lookup has required any right. The size
+   * of {@link #needs} cannot show that, because the set drops duplicates.
+   */
   private int demanded;
 
   public RequiredRights(SparkSession session, Grants grants) {
@@ -284,7 +290,7 @@ public final class RequiredRights {
   }
 
   private void addCode(Object node, Caller caller) {
-    // The views of create_changelog_view contain a function of Iceberg.
+    // Iceberg's own functions are not user code. Views from create_changelog_view contain one.
     boolean isIcebergObject =
         node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
     if (!isIcebergObject
@@ -400,9 +406,10 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for the commands of Delta whose fields do not tell them.
+   * Adds the rights for those Delta commands where the generic scan of a command's fields is not
+   * enough.
    *
-   * @return whether these are all rights that the command needs
+   * @return true if all rights were added; false if the fields must still be scanned
    */
   private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
     switch (name) {
@@ -411,7 +418,8 @@ public final class RequiredRights {
         return false;
       }
       case "VacuumTableCommand" -> {
-        // Delta resolves an inventory only while the command runs.
+        // VACUUM USING INVENTORY reads a table or query that Delta resolves only at run time. Its
+        // rights cannot be checked here, so require CODE.
         if (TableFormats.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
             || TableFormats.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
           need(Right.CODE, Securable.ALL_CODE, caller);
@@ -419,7 +427,7 @@ public final class RequiredRights {
         return false;
       }
       case "CloneTableCommand" -> {
-        // The CreateDeltaTableCommand around it has the target.
+        // Check only the source. The target is checked with the enclosing CreateDeltaTableCommand.
         table(
             TableFormats.deltaTable(TableFormats.callGetterChain(command, "sourceTable")),
             Right.SELECT,
@@ -443,14 +451,14 @@ public final class RequiredRights {
         element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
       }
       case "ConvertToDeltaCommand" -> {
-        // Delta takes the table of Spark's own catalog, also if a temporary view has its name.
+        // Delta looks the name up in Spark's own catalog, and ignores temporary views.
         TableIdentifier table = TableFormats.callGetterChain(command, "tableIdentifier");
         String current =
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
         named(List.of("spark_catalog", schema, table.table()), demand, caller);
         if (SOURCES_WITH_PLACE.contains(schema.toLowerCase(Locale.ROOT))) {
-          // The name may also be a relative path.
+          // A name such as parquet.`x` may also mean the relative path x.
           path(table.table(), caller);
         }
       }
@@ -783,7 +791,7 @@ public final class RequiredRights {
         caller);
   }
 
-  /** Requires a right on a table. One that is named by its folder needs PATH instead. */
+  /** Requires a right on a table. A table that is addressed by its path needs PATH instead. */
   private void table(Securable table, Right right, Caller caller) {
     boolean isFolder = table.kind() == Securable.Kind.PATH;
     need(isFolder ? Right.PATH : right, table, caller);
@@ -793,7 +801,8 @@ public final class RequiredRights {
   }
 
   private void recordTableIn(String folder, Right right) {
-    // The plans of a format are many, and are not in the history.
+    // Find the table for the query history. Skip the lookup for internal plans of Delta and
+    // Iceberg: there are many of them, and the history omits them.
     CatalogTable table =
         CallStack.isInDeltaOrIceberg() ? null : TableObjects.inFolder(folder, catalog());
     if (table != null) {
@@ -816,7 +825,8 @@ public final class RequiredRights {
         && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);
     } else if (!relation.isStreaming()) {
-      // A micro-batch may lack the name of its table. The stream was checked when it began.
+      // Streaming reads are skipped, because a micro-batch may lack the name of its table. Their
+      // rights were checked when the stream started.
       for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) {
         table(Securable.path(folder.toString()), right, caller);
       }
@@ -859,7 +869,7 @@ public final class RequiredRights {
     if (text.startsWith(files)) {
       path(text.substring(files.length(), text.length() - 1), caller);
     } else if (TableFormats.deltaTable(sink) == null) {
-      // The sink of Delta is checked as a field of the command.
+      // A Delta sink is skipped here, because element() checks it as a field of the command.
       source(sink, caller);
     }
   }

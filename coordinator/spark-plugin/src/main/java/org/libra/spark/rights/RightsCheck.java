@@ -91,8 +91,9 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns a strategy that plans nothing, but checks the subquery of a {@code TIMESTAMP AS OF}.
-   * Spark 4.1 runs it during analysis, and shows it only to the planner.
+   * Returns a planner strategy that only checks the rights for the subquery of a {@code TIMESTAMP
+   * AS OF}. A rule cannot do this: Spark 4.1 runs the subquery during analysis, and the planner is
+   * the only extension point that sees it.
    */
   public static SparkStrategy timeTravelCheckStrategy(SparkSession session) {
     return new SparkStrategy() {
@@ -144,7 +145,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
         && !CallStack.isInDeltaOrIceberg()
-        // The subquery of a time travel is gone from the plan that is checked as a whole.
+        // Check a TIMESTAMP AS OF subquery even inside a view or command. Spark replaces it with
+        // its result, so the check of the whole statement does not see it.
         && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravelSubquery())
         && !RefreshStaleCacheEntries.isRebuilding()) {
       refuse(missing, grants, caller);

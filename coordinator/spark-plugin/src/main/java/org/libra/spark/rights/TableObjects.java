@@ -18,8 +18,8 @@ import org.libra.spark.grants.Securable;
 import scala.Option;
 
 /**
- * Finds the object whose rights count for a table, and its owner. With Delta and Iceberg, a name
- * can also stand for a folder, or for a part of another table.
+ * Maps a table name to the object on which rights are checked, and finds its owner. With Delta and
+ * Iceberg, a name can also mean a folder, or a branch or metadata table of another table.
  */
 final class TableObjects {
   /** The formats that Delta accepts before a path, as in {@code delta.`/folder`}. */
@@ -27,7 +27,11 @@ final class TableObjects {
 
   private TableObjects() {}
 
-  /** Returns a table or a path. {@code loaded} is null if the table is not known. */
+  /**
+   * Returns the table or path on which the rights for this name are checked.
+   *
+   * @param loaded the table from the catalog; null if it was not loaded
+   */
   static Securable of(CatalogPlugin catalog, Identifier name, Table loaded) {
     Table table = loaded instanceof RowLevelOperationTable changed ? changed.table() : loaded;
     TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
@@ -48,7 +52,7 @@ final class TableObjects {
     Securable object =
         Securable.table(catalog, name, iceberg.properties().get(TableCatalog.PROP_OWNER));
     List<String> parent = object.parent().name();
-    // Such as orders.snapshots or orders.branch_test.
+    // A metadata table or branch, such as orders.snapshots, uses the rights of its base table.
     boolean isPart = String.join(".", parent).equalsIgnoreCase(iceberg.name());
     return isPart ? new Securable(Securable.Kind.TABLE, parent, object.owner()) : object;
   }
@@ -65,8 +69,8 @@ final class TableObjects {
   }
 
   /**
-   * Returns whether Spark's own catalog decides about a name. In its place, Iceberg's catalog can
-   * have tables that the metastore does not know.
+   * Returns whether a name should be looked up in Spark's metastore. If Iceberg's catalog replaces
+   * {@code spark_catalog}, it can have tables that the metastore does not know.
    */
   static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
     return catalog.name().equals("spark_catalog")
@@ -76,17 +80,24 @@ final class TableObjects {
                 new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
   }
 
-  /** Iceberg keeps the owner in a property. The metastore only knows the user that runs Spark. */
+  /**
+   * Returns the owner of a table. For Iceberg, the owner comes from a table property, because the
+   * metastore only records the user that runs Spark.
+   */
   static String owner(CatalogTable table) {
     return isIcebergObject(table)
         ? table.properties().getOrElse(TableCatalog.PROP_OWNER, table::owner)
         : table.owner();
   }
 
-  /** Returns the user with whose rights a view reads; null or empty for those of its reader. */
+  /**
+   * Returns the user whose rights apply to a view's query. Null or empty means that the rights of
+   * the user who reads the view apply.
+   */
   static String userOfView(CatalogTable view) {
-    // Users can write the property, and Iceberg keeps the metastore's owner when another user
-    // replaces the view. So neither counts alone.
+    // Trust the owner of an Iceberg view only if the owner property and the metastore agree. Users
+    // can set the property, and the metastore keeps the old owner when another user replaces the
+    // view.
     boolean isCertain =
         !isIcebergObject(view)
             || view.properties().get(TableCatalog.PROP_OWNER).contains(view.owner());

@@ -11,7 +11,7 @@ import org.apache.spark.sql.connect.service.SessionHolder;
  */
 record SharedFolder(SessionHolder holder) {
   Path path(String name) {
-    // The server's setting counts, so no session can choose where keys are read or written.
+    // Use the server's setting, so that a session cannot choose where keys are read or written.
     String chosen = holder.session().sparkContext().conf().get("spark.libra.sharedFolder", "");
     return chosen.isBlank()
         ? new Path(holder.session().sessionState().conf().warehousePath(), "_libra/" + name)

@@ -10,10 +10,11 @@ import org.libra.spark.locks.LockStorage;
 import org.libra.spark.usage.OperationTracker;
 
 /**
- * A lock among all Spark servers and batches. It is taken in this process first, then in Libra's
- * registry, and then in files if the {@link LockStorage} has some.
+ * A lock shared by all Spark servers and batches. It is taken in this process first, then in
+ * Libra's registry, and then as a file lock if the {@link LockStorage} uses files.
  *
- * <p>A process that stands still loses the lock, unless it has called {@link #beginPublishing}.
+ * <p>A process that stops responding loses the lock in the registry, unless it has called {@link
+ * #beginPublishing}.
  */
 public final class ClusterLock implements AutoCloseable {
   private static final InProcessLocks IN_PROCESS = new InProcessLocks();
@@ -30,8 +31,8 @@ public final class ClusterLock implements AutoCloseable {
   /**
    * Waits for a lock, or until the statement is cancelled. The same thread must close the lock.
    *
-   * @param lockFolder gives the folder for the lock's files; null if no older plug-in takes this
-   *     lock
+   * @param lockFolder supplies the folder for the lock files, which older plug-ins rely on; null to
+   *     take no file lock
    */
   public static ClusterLock take(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
@@ -78,7 +79,8 @@ public final class ClusterLock implements AutoCloseable {
         inRegistry.awaitAcquired();
       }
     }
-    // Files come last. A waiter there would take a paused owner's lock away, even in its commit.
+    // Take the file lock last, so that contenders wait in the registry. A contender that waits for
+    // the file lock would take it from a paused owner, even in the middle of a commit.
     if (storage.hasFiles() && lockFolder != null) {
       Path folder = lockFolder.get();
       inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);

@@ -13,14 +13,14 @@ import org.apache.hadoop.mapreduce.lib.output.PathOutputCommitterFactory;
 import org.apache.parquet.hadoop.ParquetOutputCommitter;
 import org.libra.spark.compat.SparkClasses;
 
-/** Knows Hadoop's committers: the classes that move the files of a job into their table. */
+/** Creates and classifies Hadoop's committers, which move the files of a job into the table. */
 public final class Committers {
   /** The setting that names the committer of a job. */
   public static final String COMMITTER_CLASS_KEY = "spark.sql.sources.outputCommitterClass";
 
   private static final String S3A_PACKAGE = "org.apache.hadoop.fs.s3a.commit.";
 
-  /** This committer only passes calls on to that of the file system. */
+  /** A Parquet committer that delegates to the committer configured for the file system. */
   private static final String BINDING =
       "org.apache.spark.internal.io.cloud.BindingParquetOutputCommitter";
 
@@ -29,8 +29,8 @@ public final class Committers {
   private Committers() {}
 
   /**
-   * Returns the committer that Spark's protocol for object stores would use. Null if the job takes
-   * Hadoop's default committer; the job's settings then name it.
+   * Returns the committer that Spark's commit protocol for object stores would use. If the job must
+   * use Hadoop's default committer instead, this configures the job for it and returns null.
    *
    * @param replacesPartitions whether the job is a dynamic overwrite, which the committers of s3a
    *     cannot do
@@ -38,7 +38,7 @@ public final class Committers {
   public static OutputCommitter createCloudCommitter(
       Path table, TaskAttemptContext context, boolean replacesPartitions) throws IOException {
     Configuration conf = context.getConfiguration();
-    // By default, a job that ends aborts the uploads of all jobs that write its table.
+    // Protect concurrent writes: by default, a finishing job aborts all uploads to its table.
     conf.setBoolean("fs.s3a.committer.abort.pending.uploads", false);
     OutputCommitter found = PathOutputCommitterFactory.createCommitter(table, context);
     if (!replacesPartitions && !(found instanceof FileOutputCommitter)) {

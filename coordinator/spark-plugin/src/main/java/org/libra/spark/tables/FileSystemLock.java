@@ -27,8 +27,8 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Each contender also writes heartbeat files. If they stop for {@link #DEAD_AFTER_NANOS}, a
  * waiting contender deletes the ticket. A deleted ticket is never recreated, so its owner can
- * detect that it has lost the lock. The plug-in of 48bcabc gives no sign of life on an object
- * store, so there its tickets are never deleted.
+ * detect that it has lost the lock. Older plug-ins (release 48bcabc) cannot renew their tickets on
+ * an object store, so those tickets are never deleted as expired.
  */
 public final class FileSystemLock {
   private static final Logger LOG = LoggerFactory.getLogger(FileSystemLock.class);
@@ -53,8 +53,8 @@ public final class FileSystemLock {
   private static final String HEARTBEAT = "alive-";
 
   /**
-   * Ends the name of each ticket whose owner writes heartbeat files. The plug-in of 48bcabc only
-   * sets the ticket's time.
+   * The suffix that marks a ticket whose owner writes heartbeat files. Older plug-ins (release
+   * 48bcabc) only update the ticket's modification time.
    */
   private static final String WRITES_HEARTBEATS = "-h";
 
@@ -258,7 +258,8 @@ public final class FileSystemLock {
       long modifiedAt = fs.getFileStatus(ticket).getModificationTime();
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
       setsTimes = fs.getFileStatus(ticket).getModificationTime() != modifiedAt;
-      // Otherwise write the ticket again, but only while nobody can have taken it for dead.
+      // An object store cannot set the time, so rewrite the ticket instead. Skip this after a long
+      // pause: another server may be deleting the ticket as expired, and it must stay deleted.
       if (!setsTimes && System.nanoTime() - renewedAt < DEAD_AFTER_NANOS / 2) {
         Folders.createEmptyFile(fs, ticket);
       }

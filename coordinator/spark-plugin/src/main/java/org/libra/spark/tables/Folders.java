@@ -30,8 +30,8 @@ public final class Folders {
   }
 
   /**
-   * Returns the name of a folder in Libra's registry. It ends with a slash, and is the same for the
-   * usual ways to write the path.
+   * Returns the name of a folder in Libra's registry, with a trailing slash. The path is
+   * normalized, so that spellings such as {@code s3://} and {@code s3a://} share one lock.
    */
   public static String nameInRegistry(Path folder) throws IOException {
     URI uri = folder.toUri();

@@ -41,7 +41,8 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether this server knew a version before it listed any file for the present statement.
+   * Returns whether this server knew the version before the current statement's analysis began. If
+   * so, the file lists made during the analysis are at least as new as that version.
    */
   static boolean isOlderThanAnalysis(TableVersions.Version version) {
     return QueryPlanningTracker.get()
@@ -74,8 +75,9 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
   }
 
   /**
-   * Spark reads a Hive table without its buckets. If an INSERT finds that relation in the cache, it
-   * writes files without buckets too.
+   * Returns whether the cached relation of a bucketed table lacks the bucket spec. Spark omits the
+   * spec when it reads a Hive table. An INSERT that reused the relation would write unbucketed
+   * files.
    */
   private static boolean lacksBuckets(LogicalRelation cached) {
     return cached.catalogTable().exists(table -> table.bucketSpec().isDefined())

@@ -134,8 +134,8 @@ public final class JobFolder {
   }
 
   /**
-   * Deletes the files of a table or partition, except those of unfinished jobs. A partition without
-   * such jobs goes with its folder.
+   * Deletes the files of a table or partition, except those of unfinished jobs. A partition's
+   * folder is deleted too, unless it contains an unfinished job.
    *
    * @param table the table's root folder. If it lies inside {@code folder}, it is emptied but kept
    */

@@ -88,7 +88,10 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
 
-  /** Whether the statement may change something before the plug-in's commit protocol commits. */
+  /**
+   * Whether the statement may change data outside a commit of the plug-in's commit protocol. If so,
+   * {@link #beginPublishing} is called before the statement runs.
+   */
   private boolean publishesAtOnce;
 
   /** The actions that run when the statement has ended, in reverse order. */
@@ -336,7 +339,8 @@ public final class LockedCommand implements ExternalCommandRunner {
     if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
       return ClusterLock.takeInProcess(table, isExclusive);
     }
-    // The value of a partition can end with a slash, which would make the name that of a folder.
+    // The registry treats a lock name that ends with a slash as a folder. A partition value can end
+    // with a slash too, so append a dot in that case.
     String name = table.endsWith("/") ? table + "." : table;
     return ClusterLock.take(
         name,

@@ -23,9 +23,10 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Keeps statements from reading an old snapshot of an Iceberg table.
  *
- * <p>While such a table is cached, Spark gives all sessions the cached snapshot, and does not ask
- * the catalog. This rule asks it. It runs before analysis, for new columns, and before execution,
- * for DataFrames that were analyzed earlier.
+ * <p>While such a table is cached, Spark gives all sessions the cached snapshot. This rule asks the
+ * catalog whether the table has changed, and if so refreshes the cache. It runs before analysis, so
+ * that new columns resolve. It runs again before execution, because a DataFrame may have been
+ * analyzed earlier.
  */
 public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -63,7 +64,7 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
         }
       }
     }
-    // The plan may have its snapshot from an entry that has been replaced since.
+    // Refresh the plan too: its snapshot may come from a cache entry that was replaced since.
     return isCached && isAnalyzed ? V2TableRefreshUtil.refresh(session, plan, true) : plan;
   }
 

@@ -83,7 +83,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   static FileIndex listOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table
         && table.relation() instanceof HadoopFsRelation files) {
-      // Delta finds its files in its log, for each statement.
+      // A Delta table needs no refresh, because each statement gets the files from Delta's log.
       return TableFormats.isDeltaObject(files.location()) ? null : files.location();
     }
     // A file source appears as a DataSourceV2Relation if its format is not listed in
@@ -163,7 +163,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     CatalogTable table = tableOf(node);
     // The stack is inspected, because catalog.refreshTable has no node in the plan.
     if (table != null && TableSettings.cachesFileLists() && CallStack.isInRefreshTable()) {
-      // Others may still know the table at its default location, also if it has moved.
+      // Bump the version of the default location too. If the table has moved, other sessions may
+      // still have it cached with that location.
       Set<Path> folders = new HashSet<>();
       folders.add(new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
       table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));

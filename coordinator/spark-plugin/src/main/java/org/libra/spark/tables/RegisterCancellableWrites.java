@@ -31,7 +31,10 @@ import org.libra.spark.compat.DeltaLogStore;
 public final class RegisterCancellableWrites {
   private RegisterCancellableWrites() {}
 
-  /** The rule that runs before analysis. A table format can need seconds for that. */
+  /**
+   * Registers a write before its analysis. The analysis can take seconds with Delta or Iceberg, and
+   * a cancellation may arrive during that time.
+   */
   public static final class BeforeAnalysis extends Rule<LogicalPlan> {
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
@@ -42,7 +45,7 @@ public final class RegisterCancellableWrites {
     }
   }
 
-  /** The rule that runs before execution. */
+  /** Tells {@link CancellableWrite} how a write will commit, just before the write runs. */
   public static final class BeforeExecution extends Rule<LogicalPlan> {
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
@@ -116,7 +119,10 @@ public final class RegisterCancellableWrites {
         : "";
   }
 
-  /** The catalog of a table format creates only tables of its own format in one step. */
+  /**
+   * Returns the class name of the catalog that creates a table. Returns "" if the table's format is
+   * not the catalog's own, because the catalog then does not create and fill it in one commit.
+   */
   private static String catalogClassOf(LogicalPlan name, TableSpecBase table) {
     String catalog =
         name instanceof ResolvedIdentifier resolved ? resolved.catalog().getClass().getName() : "";

@@ -34,8 +34,8 @@ import scala.Option;
 
 /**
  * Reads and changes table versions. A version is a token that changes with each write, and so
- * invalidates cached file lists. Libra's registry stores it, and {@link TableVersionFiles} does for
- * older plug-ins.
+ * invalidates cached file lists. Versions are stored in Libra's registry. For older plug-ins, they
+ * are also stored in files; see {@link TableVersionFiles}.
  */
 public final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
@@ -129,7 +129,8 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // Table formats and the output of streaming queries have logs that list their files.
+    // Only tables that are read by listing a folder need a version. Table formats and the output of
+    // streaming queries record their files in a log.
     boolean isListed = list instanceof InMemoryFileIndex || list instanceof CatalogFileIndex;
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
