@@ -43,7 +43,7 @@ final class Promises {
     }
     Promises promises = new Promises();
     promises.checkCommitters(context.conf());
-    promises.checkTableFormats(context.conf(), DeltaLogStore.problem());
+    promises.checkTableFormats(context.conf(), DeltaLogStore.notInstalledReason());
     promises.checkReads(context.conf());
     List<PromiseReport> all = new ArrayList<>();
     for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, FRESH, WHOLE)) {
@@ -74,8 +74,8 @@ final class Promises {
   }
 
   private void checkCommitters(SparkConf conf) {
-    if (!TableSettings.commitsWrites()) {
-      String key = TableSettings.COMMIT_PROTOCOL;
+    if (!TableSettings.usesLibraCommitProtocol()) {
+      String key = TableSettings.COMMIT_PROTOCOL_KEY;
       add(
           "off",
           "the plug-in does not commit tables of files, because " + key + " is " + conf.get(key),
@@ -85,10 +85,12 @@ final class Promises {
           CANCEL);
       return;
     }
-    Set<String> unknown = new TreeSet<>(Committers.unknownInUse());
+    Set<String> unknown = new TreeSet<>(Committers.unknownCommittersUsed());
     for (String key :
-        List.of("spark.sql.parquet.output.committer.class", Committers.CLASS_SETTING)) {
-      conf.getOption(key).filterNot(Committers::isKnown).foreach(unknown::add);
+        List.of("spark.sql.parquet.output.committer.class", Committers.COMMITTER_CLASS_KEY)) {
+      conf.getOption(key)
+          .filterNot(Committers::isKnownToHideUncommittedFiles)
+          .foreach(unknown::add);
     }
     if (!unknown.isEmpty()) {
       add(
@@ -167,7 +169,7 @@ final class Promises {
   }
 
   private void checkReads(SparkConf conf) {
-    if (TableSettings.keepsFileLists()) {
+    if (TableSettings.cachesFileLists()) {
       add(
           "limited",
           "with spark.libra.allWritersUsePlugin it misses files that programs outside of this"

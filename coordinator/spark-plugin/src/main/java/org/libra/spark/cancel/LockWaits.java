@@ -20,7 +20,7 @@ public final class LockWaits {
   }
 
   /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
-  public static void await(BlockingAction action) throws IOException {
+  public static void awaitCancellably(BlockingAction action) throws IOException {
     Thread thread = Thread.currentThread();
     WAITING.put(thread, DriverContext.operationId());
     Exception failure = null;
@@ -54,7 +54,7 @@ public final class LockWaits {
     }
   }
 
-  /** Throws the error of a cancelled job, which clients and coordinators know. */
+  /** Throws Spark's error for a cancelled job, because clients and coordinators recognize it. */
   static RuntimeException failAsCancelled() {
     return Errors.throwUnchecked(
         SparkCoreErrors.sparkJobCancelledAsPartOfJobGroupError(-1, DriverContext.operationId()));

@@ -98,7 +98,10 @@ public final class RequiredRights {
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
-  /** The properties of a view of Iceberg that say what it reads, and with whose rights. */
+  /**
+   * The properties that determine what an Iceberg view reads, and with whose rights. Only
+   * administrators may change them.
+   */
   private static final Pattern VIEW_MEANING =
       Pattern.compile("view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner");
 
@@ -129,7 +132,10 @@ public final class RequiredRights {
   private final Set<Securable> reads = new HashSet<>();
   private final Set<Securable> writes = new HashSet<>();
 
-  /** Counts the calls of {@link #need}, also those that repeat a right. */
+  /**
+   * Counts the calls of {@link #need}, to detect whether a lookup has required any right. The size
+   * of {@link #needs} cannot show that, because the set drops duplicates.
+   */
   private int demanded;
 
   public RequiredRights(SparkSession session, Grants grants) {
@@ -284,10 +290,11 @@ public final class RequiredRights {
   }
 
   private void addCode(Object node, Caller caller) {
-    // The views of create_changelog_view contain a function of Iceberg.
-    boolean isOfIceberg =
-        node instanceof MapPartitions map && TableFormats.wrapsFunctionOfIceberg(map.func());
-    if (!isOfIceberg && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
+    // Iceberg's own functions are not user code. Views from create_changelog_view contain one.
+    boolean isIcebergObject =
+        node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
+    if (!isIcebergObject
+        && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }
   }
@@ -384,7 +391,7 @@ public final class RequiredRights {
           source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
           caller);
       options(save.options(), caller);
-      if (TableFormats.isOfDelta(source) && save.options().contains("path")) {
+      if (TableFormats.isDeltaObject(source) && save.options().contains("path")) {
         recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY);
       }
     } else if (command instanceof SetViewProperties set) {
@@ -399,57 +406,59 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for the commands of Delta whose fields do not tell them.
+   * Adds the rights for those Delta commands where the generic scan of a command's fields is not
+   * enough.
    *
-   * @return whether these are all rights that the command needs
+   * @return true if all rights were added; false if the fields must still be scanned
    */
   private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
     switch (name) {
       case "DeleteCommand", "MergeIntoCommand", "UpdateCommand" -> {
-        add(TableFormats.<LogicalPlan>get(command, "target"), caller);
+        add(TableFormats.<LogicalPlan>callGetterChain(command, "target"), caller);
         return false;
       }
       case "VacuumTableCommand" -> {
-        // Delta resolves an inventory only while the command runs.
-        if (TableFormats.<Boolean>get(command, "inventoryQuery", "isDefined")
-            || TableFormats.<Boolean>get(command, "inventoryTable", "isDefined")) {
+        // VACUUM USING INVENTORY reads a table or query that Delta resolves only at run time. Its
+        // rights cannot be checked here, so require CODE.
+        if (TableFormats.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
+            || TableFormats.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
           need(Right.CODE, Securable.ALL_CODE, caller);
         }
         return false;
       }
       case "CloneTableCommand" -> {
-        // The CreateDeltaTableCommand around it has the target.
+        // Check only the source. The target is checked with the enclosing CreateDeltaTableCommand.
         table(
-            TableFormats.deltaTable(TableFormats.get(command, "sourceTable")),
+            TableFormats.deltaTable(TableFormats.callGetterChain(command, "sourceTable")),
             Right.SELECT,
             caller);
       }
       case "CreateDeltaTableCommand" -> {
-        CatalogTable table = TableFormats.get(command, "table");
+        CatalogTable table = TableFormats.callGetterChain(command, "table");
         if (table.tableType() != CatalogTableType.MANAGED()) {
           path(new Path(table.location()).toString(), caller);
         }
-        if (!TableFormats.<Boolean>get(command, "tableByPath")) {
+        if (!TableFormats.<Boolean>callGetterChain(command, "tableByPath")) {
           identifier(table.identifier(), demand, "", caller);
         }
-        element("query", TableFormats.get(command, "query"), demand, caller);
+        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
       }
       case "DeltaInsertReplaceOnOrUsingCommand" -> {
         TableFormats.DeltaTable table =
-            TableFormats.deltaTable(TableFormats.get(command, "deltaTable"));
+            TableFormats.deltaTable(TableFormats.callGetterChain(command, "deltaTable"));
         table(table, Right.MODIFY, caller);
         table(table, Right.SELECT, caller);
-        element("query", TableFormats.get(command, "query"), demand, caller);
+        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
       }
       case "ConvertToDeltaCommand" -> {
-        // Delta takes the table of Spark's own catalog, also if a temporary view has its name.
-        TableIdentifier table = TableFormats.get(command, "tableIdentifier");
+        // Delta looks the name up in Spark's own catalog, and ignores temporary views.
+        TableIdentifier table = TableFormats.callGetterChain(command, "tableIdentifier");
         String current =
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
         named(List.of("spark_catalog", schema, table.table()), demand, caller);
         if (SOURCES_WITH_PLACE.contains(schema.toLowerCase(Locale.ROOT))) {
-          // The name may also be a relative path.
+          // A name such as parquet.`x` may also mean the relative path x.
           path(table.table(), caller);
         }
       }
@@ -478,9 +487,10 @@ public final class RequiredRights {
     List<String> name = CollectionConverters.asJava(rename.newName());
     LogicalPlan table = rename.child();
     if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
-      CatalogPlugin catalog = TableFormats.get(table, "catalog");
+      CatalogPlugin catalog = TableFormats.callGetterChain(table, "catalog");
       Securable old =
-          Securable.table(catalog, TableFormats.get(table, "identifier"), null).parent();
+          Securable.table(catalog, TableFormats.callGetterChain(table, "identifier"), null)
+              .parent();
       List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
       if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) {
         schema.add(0, catalog.name());
@@ -606,12 +616,12 @@ public final class RequiredRights {
           caller);
     } else if (isViewOfIceberg(target)) {
       named(
-          TableFormats.<CatalogPlugin>get(target, "catalog"),
-          TableFormats.get(target, "identifier"),
+          TableFormats.<CatalogPlugin>callGetterChain(target, "catalog"),
+          TableFormats.callGetterChain(target, "identifier"),
           demand,
           caller);
     } else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
-      path(TableFormats.get(target, "path"), caller);
+      path(TableFormats.callGetterChain(target, "path"), caller);
     } else if (target instanceof ResolvedIdentifier identifier) {
       named(identifier.catalog(), identifier.identifier(), demand, caller);
     } else if (target instanceof ResolvedPersistentView view) {
@@ -781,7 +791,7 @@ public final class RequiredRights {
         caller);
   }
 
-  /** Requires a right on a table. One that is named by its folder needs PATH instead. */
+  /** Requires a right on a table. A table that is addressed by its path needs PATH instead. */
   private void table(Securable table, Right right, Caller caller) {
     boolean isFolder = table.kind() == Securable.Kind.PATH;
     need(isFolder ? Right.PATH : right, table, caller);
@@ -791,9 +801,10 @@ public final class RequiredRights {
   }
 
   private void recordTableIn(String folder, Right right) {
-    // The plans of a format are many, and are not in the history.
+    // Find the table for the query history. Skip the lookup for internal plans of Delta and
+    // Iceberg: there are many of them, and the history omits them.
     CatalogTable table =
-        CallStack.isInTableFormat() ? null : TableObjects.inFolder(folder, catalog());
+        CallStack.isInDeltaOrIceberg() ? null : TableObjects.inFolder(folder, catalog());
     if (table != null) {
       (right == Right.SELECT ? reads : writes).add(named(table.identifier(), null));
     }
@@ -811,10 +822,11 @@ public final class RequiredRights {
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), right, caller);
     } else if (!(relation.relation() instanceof HadoopFsRelation files
-        && TableFormats.isOfDelta(files.location()))) {
+        && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);
     } else if (!relation.isStreaming()) {
-      // A micro-batch may lack the name of its table. The stream was checked when it began.
+      // Streaming reads are skipped, because a micro-batch may lack the name of its table. Their
+      // rights were checked when the stream started.
       for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) {
         table(Securable.path(folder.toString()), right, caller);
       }
@@ -857,7 +869,7 @@ public final class RequiredRights {
     if (text.startsWith(files)) {
       path(text.substring(files.length(), text.length() - 1), caller);
     } else if (TableFormats.deltaTable(sink) == null) {
-      // The sink of Delta is checked as a field of the command.
+      // A Delta sink is skipped here, because element() checks it as a field of the command.
       source(sink, caller);
     }
   }

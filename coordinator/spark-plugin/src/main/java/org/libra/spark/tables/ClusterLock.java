@@ -6,41 +6,42 @@ import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.LockWaits;
-import org.libra.spark.locks.LockPlace;
-import org.libra.spark.locks.RegistryClient;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
 import org.libra.spark.usage.OperationTracker;
 
 /**
- * A lock among all Spark servers and batches. It is taken in this process first, then in Libra's
- * registry, and then in files if the {@link LockPlace} has some.
+ * A lock shared by all Spark servers and batches. It is taken in this process first, then in
+ * Libra's registry, and then as a file lock if the {@link LockStorage} uses files.
  *
- * <p>A process that stands still loses the lock, unless it has called {@link #beginPublishing}.
+ * <p>A process that stops responding loses the lock in the registry, unless it has called {@link
+ * #beginPublishing}.
  */
 public final class ClusterLock implements AutoCloseable {
-  private static final TableLocks IN_PROCESS = new TableLocks();
+  private static final InProcessLocks IN_PROCESS = new InProcessLocks();
 
   /** Coordinators refuse the report of a batch with a longer name, so it would wait for ever. */
   private static final int MAX_NAME_BYTES = 8 << 10;
 
-  private final LockPlace place;
-  private TableLocks.Handle inProcess;
+  private final LockStorage storage;
+  private InProcessLocks.Handle inProcess;
   private FileSystemLock inFiles;
-  private RegistryClient.Lock inRegistry;
+  private LockRegistryClient.Lock inRegistry;
 
-  private ClusterLock(LockPlace place) {
-    this.place = place;
+  private ClusterLock(LockStorage storage) {
+    this.storage = storage;
   }
 
   /**
    * Waits for a lock, or until the statement is cancelled. The same thread must close the lock.
    *
-   * @param lockFolder gives the folder for the lock's files; null if no older plug-in takes this
-   *     lock
+   * @param lockFolder supplies the folder for the lock files, which older plug-ins rely on; null to
+   *     take no file lock
    */
   public static ClusterLock take(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
       throws IOException {
-    return take(name, isExclusive, lockFolder, conf, LockPlace.current());
+    return take(name, isExclusive, lockFolder, conf, LockStorage.current());
   }
 
   /**
@@ -48,7 +49,7 @@ public final class ClusterLock implements AutoCloseable {
    * catalog.
    */
   static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
-    return take(name, isExclusive, null, null, new LockPlace(null, false));
+    return take(name, isExclusive, null, null, new LockStorage(null, false));
   }
 
   private static ClusterLock take(
@@ -56,14 +57,14 @@ public final class ClusterLock implements AutoCloseable {
       boolean isExclusive,
       Supplier<Path> lockFolder,
       Configuration conf,
-      LockPlace place)
+      LockStorage storage)
       throws IOException {
     if (place.registry() != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
       throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
     }
     ClusterLock lock = new ClusterLock(place);
     try {
-      LockWaits.await(() -> lock.acquire(name, isExclusive, lockFolder, conf));
+      LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, lockFolder, conf));
       return lock;
     } catch (Throwable error) {
       lock.close();
@@ -75,18 +76,19 @@ public final class ClusterLock implements AutoCloseable {
   private void acquire(
       String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
       throws IOException, InterruptedException {
-    TableLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
+    InProcessLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
     handle.take();
     inProcess = handle;
-    if (place.registry() != null) {
-      inRegistry = place.registry().request(name, isExclusive);
+    if (storage.registry() != null) {
+      inRegistry = storage.registry().requestLock(name, isExclusive);
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(name, inRegistry::waitsFor)) {
-        inRegistry.awaitGrant();
+        inRegistry.awaitAcquired();
       }
     }
-    // Files come last. A waiter there would take a paused owner's lock away, even in its commit.
-    if (place.hasFiles() && lockFolder != null) {
+    // Take the file lock last, so that contenders wait in the registry. A contender that waits for
+    // the file lock would take it from a paused owner, even in the middle of a commit.
+    if (storage.hasFiles() && lockFolder != null) {
       Path folder = lockFolder.get();
       inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
     }
@@ -100,7 +102,7 @@ public final class ClusterLock implements AutoCloseable {
    */
   public void beginPublishing() throws IOException {
     if (inRegistry != null) {
-      LockWaits.await(inRegistry::beginPublishing);
+      LockWaits.awaitCancellably(inRegistry::beginPublishing);
     }
     checkStillHeld();
   }

@@ -13,14 +13,14 @@ import org.apache.hadoop.mapreduce.lib.output.PathOutputCommitterFactory;
 import org.apache.parquet.hadoop.ParquetOutputCommitter;
 import org.libra.spark.compat.SparkClasses;
 
-/** Knows Hadoop's committers: the classes that move the files of a job into their table. */
+/** Creates and classifies Hadoop's committers, which move the files of a job into the table. */
 public final class Committers {
   /** The setting that names the committer of a job. */
-  public static final String CLASS_SETTING = "spark.sql.sources.outputCommitterClass";
+  public static final String COMMITTER_CLASS_KEY = "spark.sql.sources.outputCommitterClass";
 
   private static final String S3A_PACKAGE = "org.apache.hadoop.fs.s3a.commit.";
 
-  /** This committer only passes calls on to that of the file system. */
+  /** A Parquet committer that delegates to the committer configured for the file system. */
   private static final String BINDING =
       "org.apache.spark.internal.io.cloud.BindingParquetOutputCommitter";
 
@@ -29,16 +29,16 @@ public final class Committers {
   private Committers() {}
 
   /**
-   * Returns the committer that Spark's protocol for object stores would use. Null if the job takes
-   * Hadoop's default committer; the job's settings then name it.
+   * Returns the committer that Spark's commit protocol for object stores would use. If the job must
+   * use Hadoop's default committer instead, this configures the job for it and returns null.
    *
    * @param replacesPartitions whether the job is a dynamic overwrite, which the committers of s3a
    *     cannot do
    */
-  public static OutputCommitter ofObjectStore(
+  public static OutputCommitter createCloudCommitter(
       Path table, TaskAttemptContext context, boolean replacesPartitions) throws IOException {
     Configuration conf = context.getConfiguration();
-    // By default, a job that ends aborts the uploads of all jobs that write its table.
+    // Protect concurrent writes: by default, a finishing job aborts all uploads to its table.
     conf.setBoolean("fs.s3a.committer.abort.pending.uploads", false);
     OutputCommitter found = PathOutputCommitterFactory.createCommitter(table, context);
     if (!replacesPartitions && !(found instanceof FileOutputCommitter)) {
@@ -47,14 +47,14 @@ public final class Committers {
     conf.set(
         PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS,
         FileOutputCommitterFactory.class.getName());
-    if (BINDING.equals(conf.get(CLASS_SETTING))) {
-      conf.set(CLASS_SETTING, ParquetOutputCommitter.class.getName());
+    if (BINDING.equals(conf.get(COMMITTER_CLASS_KEY))) {
+      conf.set(COMMITTER_CLASS_KEY, ParquetOutputCommitter.class.getName());
     }
     return null;
   }
 
   /** Returns whether this committer is known to show no file before its job commits. */
-  public static boolean isKnown(String name) {
+  public static boolean isKnownToHideUncommittedFiles(String name) {
     return SparkClasses.FILE_COMMITTERS.contains(name)
         || (TableSettings.usesCloudCommitters()
             && (name.startsWith(S3A_PACKAGE) || name.equals(BINDING)));
@@ -64,11 +64,11 @@ public final class Committers {
    * Notes that a job has used a committer that the plug-in does not know, so that operators hear of
    * it.
    */
-  public static void noteUnknown(String name) {
+  public static void recordUnknownCommitter(String name) {
     UNKNOWN_IN_USE.add(name);
   }
 
-  public static Set<String> unknownInUse() {
+  public static Set<String> unknownCommittersUsed() {
     return Set.copyOf(UNKNOWN_IN_USE);
   }
 }

@@ -9,27 +9,30 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.LockMessages;
-import org.libra.spark.protocol.LockMessages.Answer;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
-import org.libra.spark.protocol.LockMessages.Report;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
- * The locks that this process has in the registry of a Libra cluster, and the versions of folders
- * there.
+ * Tracks this process's locks in the registry of a Libra cluster, and caches the registry's folder
+ * versions.
  *
- * <p>This class sends nothing itself. A coordinator, or a thread of a batch, calls {@link
- * #awaitNextReport} again and again. Each report has all locks, so a lost or repeated message does
- * no harm.
+ * <p>This class sends nothing itself. A coordinator polls {@link #awaitNextReport}; in a batch
+ * program, a background thread does. Each report lists all locks of this process, so a lost or
+ * repeated message does no harm.
  */
-public final class RegistryClient {
-  /** Tells this process from an earlier one at the same address. */
+public final class LockRegistryClient {
+  /** A random id that distinguishes this process from an earlier one at the same address. */
   private static final String PROCESS = UUID.randomUUID().toString();
 
   private static final long POLL_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final long WAITING_POLL_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
   private static final long RENEW_NANOS = TimeUnit.SECONDS.toNanos(3);
 
-  /** How long readers and releases wait for an answer. Both are right without one. */
+  /**
+   * How long {@link #versionOf} and {@link Lock#release} wait for the registry's answer. A timeout
+   * is safe: the reader lists the files again, and a later report delivers the release.
+   */
   private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final Set<Lock> locks = new LinkedHashSet<>();
@@ -37,7 +40,10 @@ public final class RegistryClient {
   private long sequence;
   private long answeredSequence;
 
-  /** The sequence number with which a reader has last asked for versions. */
+  /**
+   * The sequence number of the report that {@link #versionOf} triggered at {@link #askedAt}. Once
+   * that report is answered, the cached folder versions include all writes up to that time.
+   */
   private long askedSequence;
 
   // These times are values of System.nanoTime.
@@ -46,7 +52,7 @@ public final class RegistryClient {
   private long freshAt = askedAt;
   private long calledAt = askedAt;
 
-  RegistryClient(String registryId) {
+  LockRegistryClient(String registryId) {
     versions = new FolderVersions(registryId);
   }
 
@@ -56,9 +62,11 @@ public final class RegistryClient {
    *
    * @param answer null if there is no new answer
    */
-  public synchronized Report awaitNextReport(Answer answer) throws InterruptedException {
+  public synchronized ProcessReport awaitNextReport(RegistryResponse answer)
+      throws InterruptedException {
     calledAt = System.nanoTime();
-    // Otherwise the coordinator does not know this process yet, and must hear of it at once.
+    // An answer with another process id means that the coordinator does not know this process yet.
+    // In that case, ignore the answer and report without waiting.
     if (answer == null || answer.process().equals(PROCESS)) {
       if (answer != null && answer.sequence() >= answeredSequence) {
         accept(answer);
@@ -69,7 +77,7 @@ public final class RegistryClient {
     if (!locks.isEmpty() && System.nanoTime() - changedAt > RENEW_NANOS) {
       nextSequence();
     }
-    return new Report(
+    return new ProcessReport(
         PROCESS, sequence, locks.stream().map(Lock::toMessage).toList(), versions.latest());
   }
 
@@ -82,7 +90,7 @@ public final class RegistryClient {
     return System.nanoTime() - calledAt;
   }
 
-  private void accept(Answer answer) {
+  private void accept(RegistryResponse answer) {
     answeredSequence = answer.sequence();
     versions.update(answer);
     if (answeredSequence >= askedSequence) {
@@ -106,7 +114,8 @@ public final class RegistryClient {
   public synchronized FolderVersions.Version versionOf(String folder, long since)
       throws InterruptedException {
     if (freshAt - since < 0) {
-      // During an outage only the first readers wait.
+      // An earlier request has timed out and is still unanswered. Give up at once, so that an
+      // outage does not delay every reader.
       if (answeredSequence < askedSequence && System.nanoTime() - askedAt > ANSWER_NANOS) {
         return null;
       }
@@ -123,15 +132,16 @@ public final class RegistryClient {
   }
 
   /** Asks for a lock, without waiting. The caller must release it. */
-  public synchronized Lock request(String name, boolean isExclusive) {
+  public synchronized Lock requestLock(String name, boolean isExclusive) {
     return new Lock(name, isExclusive, List.of());
   }
 
   /**
-   * Asks for a lock that blocks nobody. The folders have no version while it is held, and then a
-   * new one.
+   * Tells the registry that files in these folders are about to change, so that readers stop using
+   * their cached file lists. The returned lock blocks no other lock. While it is held, {@link
+   * #versionOf} returns null for the folders. Releasing it gives them a new version.
    */
-  public synchronized Lock announceChanges(List<String> folders) {
+  public synchronized Lock announceFolderChanges(List<String> folders) {
     return new Lock("", false, folders);
   }
 
@@ -154,14 +164,14 @@ public final class RegistryClient {
   /** A lock in the registry. */
   public final class Lock {
     private final long id = nextSequence();
-    private final String operation = DriverContext.requestId();
+    private final String operation = DriverContext.clientOperationId();
     private final String name;
     private final boolean isExclusive;
     private final List<String> changes;
     private boolean isPublishing;
     private long ticket;
 
-    /** The first sequence number whose report has the present state of this lock. */
+    /** The sequence number of this lock's last change. Answers to older reports are ignored. */
     private long changedIn = id;
 
     private volatile boolean isLost;
@@ -175,15 +185,17 @@ public final class RegistryClient {
       locks.add(this);
     }
 
-    private LockMessages.Lock toMessage() {
-      return new LockMessages.Lock(id, name, isExclusive, operation, isPublishing, changes, ticket);
+    private LockMessages.RequestedLock toMessage() {
+      return new LockMessages.RequestedLock(
+          id, name, isExclusive, operation, isPublishing, changes, ticket);
     }
 
     private void update(QueuedLock queued) {
       if (ticket != 0) {
         isLost |= queued == null || queued.ticket() != ticket;
       } else if (queued == null) {
-        // This process was silent while it waited. It joins the queue again.
+        // The registry has dropped the waiting request, because this process did not report in
+        // time. Request the lock again.
         changedIn = nextSequence();
       } else {
         waitsFor = queued.waitsFor();
@@ -191,34 +203,33 @@ public final class RegistryClient {
       }
     }
 
-    /** Returns the operations or batches that come first. */
+    /** Returns the operations or batches that are ahead of this lock in the queue. */
     public List<String> waitsFor() {
       return waitsFor;
     }
 
-    /**
-     * Waits until the lock is held. Without a quorum of coordinators, it waits until there is one.
-     */
-    public void awaitGrant() throws IOException, InterruptedException {
-      synchronized (RegistryClient.this) {
+    /** Waits until the lock is held. There is no timeout, even if the coordinators are down. */
+    public void awaitAcquired() throws IOException, InterruptedException {
+      synchronized (LockRegistryClient.this) {
         await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
       }
       checkStillHeld();
     }
 
     /**
-     * Waits until the registry has agreed that no timeout frees this lock.
+     * Asks the registry not to let this lock time out, and waits for the confirmation. Call this
+     * before deleting or renaming files.
      *
      * @throws IOException if the lock is already lost
      */
     public void beginPublishing() throws IOException, InterruptedException {
-      synchronized (RegistryClient.this) {
+      synchronized (LockRegistryClient.this) {
         if (!isPublishing) {
           isPublishing = true;
           changedIn = nextSequence();
         }
       }
-      awaitGrant();
+      awaitAcquired();
     }
 
     /** Throws if a coordinator has said that the lock is lost. */
@@ -233,11 +244,12 @@ public final class RegistryClient {
 
     /** Gives the lock up, whether it is held or not. */
     public void release() {
-      synchronized (RegistryClient.this) {
+      synchronized (LockRegistryClient.this) {
         locks.remove(this);
         long released = nextSequence();
         try {
-          // If this process died before the registry has heard of it, the table would stay locked.
+          // Wait until the registry confirms the release. If this process died with the release
+          // unreported, the table would stay locked.
           await(() -> answeredSequence >= released, name.isEmpty() ? 0 : ANSWER_NANOS);
         } catch (InterruptedException cancelled) {
           Thread.currentThread().interrupt();
