@@ -489,6 +489,25 @@ def two_overwrites_of_a_new_partition_leave_the_rows_of_one(it):
 
 
 @case("with_the_plug_in")
+def hives_writer_waits_for_another_append_to_a_new_partition(it):
+    """It empties the folder of a partition that the catalog does not have yet."""
+    it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) STORED AS parquet PARTITIONED BY (day INT)")
+    it.ben.sql("SET spark.sql.hive.convertMetastoreParquet = false")
+    head = f"INSERT INTO {it.table} PARTITION (day = 1)"
+    equal(during_insert(it, head, f"{head} VALUES (2)"), None, "the error")
+    files = sorted(it.ana.table(it.table).inputFiles(), key=lambda url: Path(url.removeprefix("file:")).stat().st_mtime)
+    equal([row.id for file in files for row in it.ana.read.parquet(file).collect()], [7, 2], "the rows, oldest first")
+
+
+@case("with_the_plug_in")
+def an_insert_after_a_read_keeps_the_buckets_of_a_hive_table(it):
+    it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) STORED AS parquet CLUSTERED BY (id) INTO 2 BUCKETS")
+    read_often(it.ana, it.table)
+    it.ana.sql(f"INSERT INTO {it.table} SELECT id FROM range(0, 2, 1, 1)")
+    equal(sorted(Path(file).name[:7] for file in it.ana.table(it.table).inputFiles()), ["00000_0", "00001_0"], "the files")
+
+
+@case("with_the_plug_in")
 def a_view_of_another_schema_follows_its_table(it):
     ana, ben, schema = it.ana, it.ben, it.table
     for text in [f"CREATE SCHEMA {schema}", f"USE {schema}", "CREATE TABLE t USING parquet AS SELECT 1L AS id"]:

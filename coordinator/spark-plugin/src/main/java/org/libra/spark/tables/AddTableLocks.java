@@ -22,6 +22,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
+import org.apache.spark.sql.execution.command.DDLUtils;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
@@ -43,6 +44,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol}
  * isolates it, and checks at the commit that the table is still the same. An INSERT into a
  * partitioned table takes a shared lock, because other statements drop partitions from the catalog.
+ * So does an INSERT into a Hive table, because Hive's writer takes no lock for its commit.
  */
 public final class AddTableLocks extends Rule<LogicalPlan> {
 
@@ -104,10 +106,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
         addInsert(insert, insert.catalogTable().get(), replaces, locked);
       }
     } else if (name.equals(SparkClasses.HIVE_INSERT_COMMAND)) {
-      CatalogTable table = fields(command, CatalogTable.class).get(0);
-      addInsert((V1WriteCommand) command, table, isSet(command, "overwrite"), locked);
-      // Hive's writer moves its files without a commit lock.
-      addTable(table.identifier(), false, locked);
+      addHiveInsert(command, fields(command, CatalogTable.class).get(0), locked);
     } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY_COMMAND)) {
       Path folder =
           new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
@@ -132,7 +131,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       V1WriteCommand insert, CatalogTable table, boolean replaces, LockedCommand locked) {
     locked.reliesOn(table);
     List<String> columns = CollectionConverters.asJava(table.partitionColumnNames());
-    if (!replaces && columns.isEmpty()) {
+    if (!replaces && columns.isEmpty() && !DDLUtils.isHiveTable(table)) {
       return;
     }
     String name = name(table.identifier());
@@ -145,6 +144,19 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       }
     }
     locked.needs(name, replaces || mayBeSkipped);
+  }
+
+  /**
+   * Adds the locks of Hive's writer. It empties the folder of a partition that the catalog does not
+   * have yet. So even an append could delete the files that another writer has just put there.
+   */
+  private void addHiveInsert(LogicalPlan insert, CatalogTable table, LockedCommand locked) {
+    boolean mayDelete = isSet(insert, "overwrite") || table.partitionColumnNames().nonEmpty();
+    addInsert((V1WriteCommand) insert, table, mayDelete, locked);
+    // Spark's own writer can write these formats too, and it appends without a partition's lock.
+    boolean hasOtherWriter =
+        table.storage().serde().exists(it -> it.matches("(?i).*(parquet|orc).*"));
+    addTable(table.identifier(), mayDelete && hasOtherWriter, locked);
   }
 
   private void addCreation(LogicalPlan command, CatalogTable table, LockedCommand locked) {

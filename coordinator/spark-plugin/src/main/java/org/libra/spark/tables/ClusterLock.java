@@ -59,10 +59,10 @@ public final class ClusterLock implements AutoCloseable {
       Configuration conf,
       LockStorage storage)
       throws IOException {
-    if (place.registry() != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
+    if (storage.registry() != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
       throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
     }
-    ClusterLock lock = new ClusterLock(place);
+    ClusterLock lock = new ClusterLock(storage);
     try {
       LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, lockFolder, conf));
       return lock;
