@@ -1,6 +1,5 @@
 package org.libra.spark;
 
-import org.libra.spark.scheduler.CoreScheduler;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.List;
@@ -16,6 +15,7 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.protocol.ApplicationMessages.Report;
 import org.libra.spark.protocol.ApplicationMessages.Response;
+import org.libra.spark.scheduler.CoreScheduler;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.collection.immutable.Seq;

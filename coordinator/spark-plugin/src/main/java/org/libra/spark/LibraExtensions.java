@@ -1,14 +1,12 @@
 package org.libra.spark;
 
-import org.libra.spark.scheduler.FindPreemptibleStages;
-import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
-import org.apache.spark.sql.execution.ColumnarRule;
-import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
@@ -23,6 +21,8 @@ import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.scheduler.FindPreemptibleStages;
+import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;

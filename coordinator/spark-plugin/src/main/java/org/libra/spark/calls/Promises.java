@@ -1,6 +1,5 @@
 package org.libra.spark.calls;
 
-import org.libra.spark.scheduler.CoreScheduler;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -11,6 +10,7 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
 import scala.Tuple2;

@@ -1,9 +1,9 @@
 package org.libra.spark.calls;
 
-import org.libra.spark.scheduler.CoreScheduler;
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.scheduler.CoreScheduler;
 
 /**
  * The pools and rights that Libra has pushed to this server, with their revision.

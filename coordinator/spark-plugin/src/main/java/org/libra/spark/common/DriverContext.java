@@ -66,7 +66,8 @@ public final class DriverContext {
    * "" in a streaming query or a batch program, where one id would span many statements.
    */
   public static String clientOperationId() {
-    return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM_ID_PROPERTY) != null
+    return localProperty(OPERATION_START_PROPERTY) == null
+            || localProperty(STREAM_ID_PROPERTY) != null
         ? ""
         : operationId();
   }

@@ -17,7 +17,13 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
    * @param reservedCores the cores that no other pool takes
    * @param preemptAfterMs how long the pool waits before tasks are killed for it; null for never
    */
-  public record Pool(String name, int weight, int minShare, String schedulingMode, @MayBeAbsent int reservedCores, @MayBeAbsent Long preemptAfterMs) {}
+  public record Pool(
+      String name,
+      int weight,
+      int minShare,
+      String schedulingMode,
+      @MayBeAbsent int reservedCores,
+      @MayBeAbsent Long preemptAfterMs) {}
 
   /**
    * All grants of the cluster.

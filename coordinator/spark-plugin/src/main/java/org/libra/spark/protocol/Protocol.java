@@ -12,7 +12,13 @@ public final class Protocol {
 
   /** The optional calls that this plug-in answers. */
   public static final List<String> FEATURES =
-      List.of("catalog-object", "missing-rights", "table-locks", "promises", "stopped-write", "reserves");
+      List.of(
+          "catalog-object",
+          "missing-rights",
+          "table-locks",
+          "promises",
+          "stopped-write",
+          "reserves");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or

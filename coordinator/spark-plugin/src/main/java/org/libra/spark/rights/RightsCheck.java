@@ -1,6 +1,5 @@
 package org.libra.spark.rights;
 
-import org.libra.spark.common.DriverContext;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -19,6 +18,7 @@ import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;

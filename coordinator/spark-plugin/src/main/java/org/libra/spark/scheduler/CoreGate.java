@@ -58,7 +58,8 @@ final class CoreGate {
     }
     accounts = pools.values().stream().map(it -> it.account).toList();
     keepsCores =
-        pools().stream().anyMatch(it -> it.account.configuredReserve > 0 || it.preemptAfterMs != null);
+        pools().stream()
+            .anyMatch(it -> it.account.configuredReserve > 0 || it.preemptAfterMs != null);
   }
 
   /** Spark cannot change the weight of a pool, so a new pool takes over the stages. */
@@ -171,7 +172,9 @@ final class CoreGate {
           allowed.addOne(stage);
         } else if (hasCoreFor(stage)) {
           allowed.addOne(stage);
-          if (account.kept() > 0 && freeCores() <= keptCores() && cores - freeCores() > account.runningTasks) {
+          if (account.kept() > 0
+              && freeCores() <= keptCores()
+              && cores - freeCores() > account.runningTasks) {
             // Other pools hold the other cores, so waiting for one near the data would be in vain.
             Arrays.fill(stage.localityWaits(), 0);
           }

@@ -17,10 +17,16 @@ final class CorePromise {
   /** {@code configuredReserves} is the sum of {@code reservedCores} of all pools. */
   static List<PromiseReport> check(SparkContext context, CoreGate gate, int configuredReserves) {
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
-      return List.of(report("off", "Spark's scheduler has no pools", "start Spark with spark.scheduler.mode=FAIR"));
+      return List.of(
+          report(
+              "off",
+              "Spark's scheduler has no pools",
+              "start Spark with spark.scheduler.mode=FAIR"));
     }
     if (!HiddenTasks.isSupported()) {
-      return List.of(report("off", "this build of Spark has another scheduler", "use a release of Apache Spark"));
+      return List.of(
+          report(
+              "off", "this build of Spark has another scheduler", "use a release of Apache Spark"));
     }
     List<PromiseReport> reports = new ArrayList<>();
     int reserved = gate.reservedCores();
@@ -40,12 +46,13 @@ final class CorePromise {
                   .formatted(gate.cores(), gate.cores() - reserved),
               "set spark.default.parallelism=" + (gate.cores() - reserved)));
     }
-    if (reserved > 0 && (context.isLocal() || context.conf().getInt("spark.executor.cores", 0) != 1)) {
+    if (reserved > 0
+        && (context.isLocal() || context.conf().getInt("spark.executor.cores", 0) != 1)) {
       reports.add(
           report(
               "limited",
-              "a reserved core shares its memory with other tasks. While large sorts hold all of it,"
-                  + " a query that groups, joins or sorts can wait",
+              "a reserved core shares its memory with other tasks. While large sorts hold all of"
+                  + " it, a query that groups, joins or sorts can wait",
               "nothing, if that is rare; otherwise use executors with spark.executor.cores=1"));
     }
     return reports.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : reports;

@@ -41,7 +41,8 @@ public final class CoreScheduler {
   private static CoreScheduler current;
   private static volatile boolean hasReserves = true;
 
-  private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor(THREADS);
+  private final ScheduledExecutorService timer =
+      Executors.newSingleThreadScheduledExecutor(THREADS);
   private final SparkContext context;
   private final CoreGate gate;
   private final Preemption preemption;
@@ -107,7 +108,8 @@ public final class CoreScheduler {
         stages.forEach(this::abortIfItNeedsReserves);
         recordWaits(stages, Duration.ofNanos(now - lastCheck));
         lastCheck = now;
-        canStart = stages.stream().anyMatch(it -> Stages.waitingTasks(it) > 0 && gate.hasCoreFor(it));
+        canStart =
+            stages.stream().anyMatch(it -> Stages.waitingTasks(it) > 0 && gate.hasCoreFor(it));
       }
       if (canStart) {
         // Spark does not notice that a core is no longer kept for another pool.

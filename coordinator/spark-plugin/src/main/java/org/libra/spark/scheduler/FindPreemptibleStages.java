@@ -34,17 +34,41 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   /** The operators that are known to be safe. All others are spared. */
   private static final Set<String> SAFE =
       Set.of(
-          "AdaptiveSparkPlanExec", "AQEShuffleReadExec", "BroadcastExchangeExec",
-          "BroadcastQueryStageExec", "CoalesceExec", "CollectLimitExec", "ColumnarToRowExec",
-          "CommandResultExec", "EmptyRelationExec", "ExpandExec", "FileSourceScanExec", "FilterExec",
-          "GlobalLimitExec", "HashAggregateExec", "HiveTableScanExec", "LocalLimitExec",
-          "LocalTableScanExec", "ObjectHashAggregateExec", "OneRowRelationExec", "ProjectExec",
-          "RangeExec", "ReusedExchangeExec", "SampleExec", "ShuffleQueryStageExec",
-          "TakeOrderedAndProjectExec", "UnionExec", "WriteFilesExec");
+          "AdaptiveSparkPlanExec",
+          "AQEShuffleReadExec",
+          "BroadcastExchangeExec",
+          "BroadcastQueryStageExec",
+          "CoalesceExec",
+          "CollectLimitExec",
+          "ColumnarToRowExec",
+          "CommandResultExec",
+          "EmptyRelationExec",
+          "ExpandExec",
+          "FileSourceScanExec",
+          "FilterExec",
+          "GlobalLimitExec",
+          "HashAggregateExec",
+          "HiveTableScanExec",
+          "LocalLimitExec",
+          "LocalTableScanExec",
+          "ObjectHashAggregateExec",
+          "OneRowRelationExec",
+          "ProjectExec",
+          "RangeExec",
+          "ReusedExchangeExec",
+          "SampleExec",
+          "ShuffleQueryStageExec",
+          "TakeOrderedAndProjectExec",
+          "UnionExec",
+          "WriteFilesExec");
 
   /** These mostly stop at once. But one row can have very many matches, or take long in Python. */
   private static final Set<String> SAFE_WITHOUT_REAPER =
-      Set.of("BroadcastHashJoinExec", "ShuffledHashJoinExec", "BatchEvalPythonExec", "ArrowEvalPythonExec");
+      Set.of(
+          "BroadcastHashJoinExec",
+          "ShuffledHashJoinExec",
+          "BatchEvalPythonExec",
+          "ArrowEvalPythonExec");
 
   private static final Map<String, Verdict> BY_OPERATION = BoundedMaps.withMaxSize(100_000);
 
@@ -54,7 +78,8 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
    */
   private record Verdict(boolean isCommand, String whySpared) {
     Verdict and(Verdict other) {
-      return new Verdict(isCommand || other.isCommand, whySpared == null ? other.whySpared : whySpared);
+      return new Verdict(
+          isCommand || other.isCommand, whySpared == null ? other.whySpared : whySpared);
     }
   }
 
@@ -68,8 +93,10 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   public SparkPlan apply(SparkPlan plan) {
     String operation = DriverContext.clientOperationId();
     if (!operation.isEmpty()) {
-      String why = plan.find(it -> whyUnsafe(it) != null).map(this::whyUnsafe).getOrElse(() -> null);
-      BY_OPERATION.merge(operation, new Verdict(plan.exists(it -> isCommand(it)), why), Verdict::and);
+      String why =
+          plan.find(it -> whyUnsafe(it) != null).map(this::whyUnsafe).getOrElse(() -> null);
+      BY_OPERATION.merge(
+          operation, new Verdict(plan.exists(it -> isCommand(it)), why), Verdict::and);
     }
     return plan;
   }
@@ -96,7 +123,8 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
             ? source.scan() instanceof FileScan || TableFormats.isIcebergObject(source.scan())
             : isCommand(node)
                 || SAFE.contains(name)
-                || (SAFE_WITHOUT_REAPER.contains(name) && !reaperEndsExecutors(session.sparkContext()));
+                || (SAFE_WITHOUT_REAPER.contains(name)
+                    && !reaperEndsExecutors(session.sparkContext()));
     // The node's own name can contain that of a table, which other users must not see.
     return isSafe ? null : name.replaceFirst("Exec$", "");
   }
@@ -127,7 +155,8 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
       return Optional.of("a stage that is stopping");
     } else if (!Stages.property(stage, DriverContext.STREAM_ID_PROPERTY).isEmpty()) {
       return Optional.of("a stream");
-    } else if (verdict == null || Stages.property(stage, SQLExecution.EXECUTION_ID_KEY()).isEmpty()) {
+    } else if (verdict == null
+        || Stages.property(stage, SQLExecution.EXECUTION_ID_KEY()).isEmpty()) {
       return Optional.of("a job without a plan");
     } else if (verdict.isCommand() && stage.taskSet().shuffleId().isEmpty()) {
       return Optional.of("a write");

@@ -37,7 +37,8 @@ final class Preemption {
 
   /** Methods that do not notice a kill. Aggregations and shuffles use them when memory is short. */
   private static final Pattern SORTS =
-      Pattern.compile("[.](spill|mergeSpills|getSortedIterator|destructAndCreateExternalSorter)[(]");
+      Pattern.compile(
+          "[.](spill|mergeSpills|getSortedIterator|destructAndCreateExternalSorter)[(]");
 
   /** A running task, and the {@link System#nanoTime} at which it was chosen. */
   record Victim(TaskSetManager stage, TaskInfo task, long chosenAt) {}
@@ -87,7 +88,8 @@ final class Preemption {
 
   /** Returns what has kept preemption from getting a core for the stage. */
   List<String> sparedWork(TaskSetManager waiting) {
-    return waiting.parent() instanceof GatedPool pool && pool.account.held > pool.account.runningTasks
+    return waiting.parent() instanceof GatedPool pool
+            && pool.account.held > pool.account.runningTasks
         ? List.copyOf(whySpared)
         : List.of();
   }

@@ -1,10 +1,10 @@
 package org.libra.spark.scheduler;
 
+import java.util.Map;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.execution.CommandResultExec;
 import org.apache.spark.sql.execution.LocalTableScanExec;
 import org.apache.spark.sql.execution.SparkPlan;
-import java.util.Map;
 import org.libra.spark.compat.CaseClass;
 import scala.Option;
 
@@ -16,7 +16,9 @@ public final class ReturnCommandRowsFromDriver extends Rule<SparkPlan> {
   @Override
   public SparkPlan apply(SparkPlan plan) {
     return plan instanceof CommandResultExec result && result.rows().nonEmpty()
-        ? CaseClass.create(LocalTableScanExec.class, Map.of("output", result.output(), "rows", result.rows(), "stream", Option.empty()))
+        ? CaseClass.create(
+            LocalTableScanExec.class,
+            Map.of("output", result.output(), "rows", result.rows(), "stream", Option.empty()))
         : plan;
   }
 }

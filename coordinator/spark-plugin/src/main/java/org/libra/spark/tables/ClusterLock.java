@@ -59,7 +59,8 @@ public final class ClusterLock implements AutoCloseable {
       Configuration conf,
       LockStorage storage)
       throws IOException {
-    if (storage.registry() != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
+    if (storage.registry() != null
+        && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
       throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
     }
     ClusterLock lock = new ClusterLock(storage);

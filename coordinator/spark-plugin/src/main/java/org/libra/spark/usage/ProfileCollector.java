@@ -140,7 +140,8 @@ public final class ProfileCollector extends SparkListener {
         stages.stream()
             .map(id -> stage(id, context.statusStore()))
             .filter(Objects::nonNull)
-            .toList(), OperationTracker.coreWaitMs(operation));
+            .toList(),
+        OperationTracker.coreWaitMs(operation));
   }
 
   /** Returns the values of all metrics of a plan, as Spark shows them. */

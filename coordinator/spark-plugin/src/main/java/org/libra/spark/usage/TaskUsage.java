@@ -75,6 +75,15 @@ public final class TaskUsage {
   /** Returns these totals for the report of a batch, which shares its cores with nobody. */
   public BatchMessages.ResourceUsage toResourceUsage() {
     return new BatchMessages.ResourceUsage(
-        coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks, 0, 0, 0);
+        coreMs / 1000.0,
+        readBytes,
+        writtenBytes,
+        shuffleBytes,
+        spillBytes,
+        tasks,
+        failedTasks,
+        0,
+        0,
+        0);
   }
 }
