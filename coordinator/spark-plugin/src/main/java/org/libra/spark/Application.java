@@ -126,8 +126,8 @@ public final class Application {
       SparkVersion.checkCompatible();
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {
-        // Spark Connect finds the Python for user functions only through this variable,
-        // and Spark's standalone cluster manager does not pass it to drivers.
+        // Spark Connect reads the Python executable for UDFs only from this environment variable.
+        // Spark's standalone cluster manager does not pass the variable to drivers.
         JdkInternals.setEnvironmentVariable("PYSPARK_PYTHON", python);
       }
       SparkSession session = SparkSession.builder().getOrCreate();
@@ -219,8 +219,8 @@ public final class Application {
   }
 
   /**
-   * Returns whether a statement is running. It checks each status, because Spark lists a finished
-   * statement as active until a client has fetched its result.
+   * Returns whether a statement is running. Checks the status of each statement, because Spark
+   * lists a finished statement as active until a client has fetched its result.
    */
   private static boolean isBusy() {
     try {

@@ -46,7 +46,7 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Arguments: the batch's id, and the REST addresses of the coordinators, separated by commas. A
  * driver that replaces a killed one also gets that driver's name. The secret in {@code
- * SPARK_LIBRA_SECRET} proves that Libra has launched it.
+ * SPARK_LIBRA_SECRET} proves that Libra launched this driver.
  */
 public final class BatchDriver {
   private static final Logger LOG = LoggerFactory.getLogger(BatchDriver.class);
@@ -59,7 +59,7 @@ public final class BatchDriver {
 
   /**
    * The file name of the plug-in's jar in the program's working directory. Do not change it:
-   * coordinators put it on the spark-submit command line.
+   * coordinators use this name on the spark-submit command line.
    */
   private static final String PLUGIN = "libra-spark-pools.jar";
 
@@ -205,7 +205,8 @@ public final class BatchDriver {
 
   /**
    * Stops the watchdog and deletes the batch's files. Call this only after Libra has told this
-   * driver to exit. The files are what keeps a restarted driver from running the program again.
+   * driver to exit. Until then, the files must stay to prevent a restarted driver from running the
+   * program again.
    */
   private void leave() {
     watchdog.stop();
@@ -313,7 +314,7 @@ public final class BatchDriver {
         exitCode == 0 ? null : ExceptionExtractor.extractFrom(log.lastLines(MAX_LAST_BYTES)));
   }
 
-  /** Sends heartbeats while the program runs. Stops the program if Libra no longer wants it. */
+  /** Sends heartbeats while the program runs. Stops the program if a coordinator says so. */
   private void reportUntilEnd() {
     while (!hasEnded) {
       // The coordinator holds each report for up to two seconds before it answers (a long poll).

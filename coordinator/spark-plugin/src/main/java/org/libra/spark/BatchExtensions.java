@@ -19,8 +19,8 @@ import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
 /**
- * Installs the rules that let the program of a batch share tables safely with other programs. Spark
- * calls this class for the first session, because {@link BatchPlugin} adds it to {@code
+ * Installs the rules that let a batch program share tables safely with other programs. Spark calls
+ * this class for the first session, because {@link BatchPlugin} adds it to {@code
  * spark.sql.extensions}.
  */
 public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {

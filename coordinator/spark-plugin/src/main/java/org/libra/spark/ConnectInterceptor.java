@@ -41,8 +41,8 @@ import scala.Option;
  * properties of the calling thread. So this class sets the pool just around that call. It clears
  * the pool for requests without the header, because a gRPC thread may have inherited one.
  *
- * <p>Before each job, Spark copies the session's settings over the local properties. A session that
- * set one of {@link #JOB_PROPERTIES} could change its pool, or the tags by which statements are
+ * <p>Before each job, Spark copies the session's settings over the local properties. By setting one
+ * of {@link #JOB_PROPERTIES}, a session could change its pool, or the tags by which statements are
  * cancelled. So this class makes these keys static settings, which Spark refuses in a session.
  *
  * <p><b>User.</b> The header {@code libra-user} names the user that {@code current_user()} returns,
@@ -97,9 +97,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           "spark.streaming.internal.batchTime",
           "spark.streaming.internal.outputOpId");
 
-  /**
-   * The SparkContext that was already cleaned: {@link #JOB_PROPERTIES} are gone from its SparkConf.
-   */
+  /** The last SparkContext that had {@link #JOB_PROPERTIES} removed from its SparkConf. */
   private static volatile SparkContext cleaned;
 
   /** Called once, when the Connect server starts. */
@@ -220,12 +218,16 @@ final class ConnectInterceptor implements ServerInterceptor {
       return CancellableWrite.cancelOperation(
           request.getSessionId(), request.getOperationId(), onlyJobs);
     }
-    // The request names a tag or all operations, so it could interrupt a commit. Ignore it while a
-    // write runs. Nothing is lost, because Libra also interrupts each operation by its id.
+    // This request interrupts all operations, or all with a given tag, so it could hit a commit.
+    // Ignore it while a write is running. Nothing is lost, because Libra also interrupts each
+    // operation by its id.
     return !isFromLibra || !CancellableWrite.isAnyRunningInSession(request.getSessionId());
   }
 
-  /** Returns the name of the request's {@link LockStorage}. Null means lock files only. */
+  /**
+   * Returns the name of the request's {@link LockStorage}. Null means that only file locks are
+   * used.
+   */
   private static String lockPlace(Metadata headers) {
     boolean sharesTables = TableSettings.usesRemoteMetastore() || TableSettings.cachesFileLists();
     return sharesTables && !headers.containsKey(LOCKS)
@@ -243,7 +245,8 @@ final class ConnectInterceptor implements ServerInterceptor {
   }
 
   /**
-   * Sets the scheduler pool, job group, session and lock storage of this thread. Null removes them.
+   * Sets the scheduler pool, job group, session and lock storage of this thread. A null argument
+   * clears that property.
    *
    * @param isCall true to record the current time as the operation's start; false to clear it
    */

@@ -51,8 +51,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails.
  *
- * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Others work as in plain
- * Spark, but commit under the lock.
+ * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
+ * in plain Spark, except that the table's folder is locked during the commit.
  */
 public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
   private static final long serialVersionUID = 1;
@@ -65,10 +65,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private final String table;
   private final boolean replacesPartitions;
 
-  /** The folders whose old files an OVERWRITE deletes at commit time. */
+  /** The folders that an OVERWRITE replaces. Their old files are deleted at commit time. */
   private final transient Set<Path> replaced = new LinkedHashSet<>();
 
-  /** The job's temporary folder. Null if the plug-in does not know the job's committer. */
+  /** The job's temporary folder. Null if the job uses an unrecognized committer. */
   private transient JobFolder folder;
 
   /**
@@ -156,8 +156,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         hasCloudCommitter
             ? orThrow(() -> Committers.createCloudCommitter(new Path(table), context, false))
             : super.setupCommitter(context);
-    // An s3a committer deletes the table's whole _temporary folder. So a job with such a committer
-    // has its job folder in Spark's staging folder instead.
+    // An s3a committer deletes the table's whole _temporary folder. With such a committer, put the
+    // job's temporary folder in Spark's staging folder instead.
     Path path =
         committer instanceof FileOutputCommitter it
             ? it.getJobAttemptPath(context)
@@ -187,8 +187,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    // Use no lock files with unknown or cloud committers. They may delete _temporary, which would
-    // hold those files.
+    // Skip the file lock if the committer is unrecognized or a cloud committer. Such a committer
+    // may delete _temporary, where the lock files are stored.
     Supplier<Path> lockFolder =
         folder == null || TableSettings.usesCloudCommitters()
             ? null
@@ -213,8 +213,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
       // For CREATE TABLE AS, keep the job's temporary folder until the table is in the catalog.
-      // After a crash, that folder shows the next attempt that the table's files are leftovers,
-      // which it may delete.
+      // After a crash, a retry finds that folder and knows that the table's files are leftovers
+      // that can be deleted.
       command.runAfterStatement(() -> removeFolders(job));
     } else {
       removeFolders(job);
@@ -235,7 +235,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
           (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
     }
     if (mode == SaveMode.Overwrite) {
-      // Spark has named this folder only if it existed when the job began.
+      // Add the overwritten folder here, because Spark calls deleteWithJob() only for a folder that
+      // existed when the job began.
       replaced.add(PassSaveModeToCommit.replacedFolder(root, job.getConfiguration()));
     }
     publish(
@@ -244,7 +245,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         () -> {
           replaced.forEach(path -> orThrow(() -> clear(path, job)));
           // Create the partition folders first, because concurrent appends could race to create the
-          // same one. The jobs excluded here hold an exclusive lock, so they cannot race.
+          // same one. Overwrites and cloud committers skip this, because they hold an exclusive
+          // lock.
           if (!hasCloudCommitter
               && !replacesPartitions
               && replaced.isEmpty()
@@ -297,8 +299,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Keeps the locks of this commit and of its statement from timing out while files change. Throws
-   * if a lock is already lost.
+   * Disables the timeout of the locks held by this commit and its statement. Call this before
+   * changing files. Throws if a lock is already lost.
    */
   private void beginPublishing() {
     try {
@@ -328,7 +330,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   /**
    * Throws if this commit or its statement has lost a lock. That can happen even during a commit: a
-   * file lock can time out, and an operator can free a lock in the registry.
+   * file lock can time out, and an administrator can release a lock in Libra's lock registry.
    */
   private void beforeStep() {
     try {

@@ -106,7 +106,10 @@ final class LibraExtensions {
     shareTables(extensions);
   }
 
-  /** Columnar rules are Spark's only hook that sees each physical plan, adaptive or not. */
+  /**
+   * Returns the rules that support core scheduling. They are wrapped in a ColumnarRule, the only
+   * Spark hook that sees every physical plan, adaptive or not.
+   */
   private static ColumnarRule rulesForCores(SparkSession session) {
     return new ColumnarRule() {
       @Override
@@ -122,8 +125,8 @@ final class LibraExtensions {
   }
 
   /**
-   * Installs what the program of a batch needs. The program has only one user, but it shares its
-   * tables with other programs.
+   * Installs the rules and settings for a batch program. The program has only one user, but it
+   * shares its tables with other programs.
    */
   static synchronized void installForBatch(
       SparkSessionExtensions extensions, SparkContext context) {

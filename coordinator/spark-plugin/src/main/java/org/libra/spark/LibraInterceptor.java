@@ -10,7 +10,7 @@ import org.sparkproject.connect.grpc.ServerInterceptor;
 import org.sparkproject.connect.grpc.Status;
 
 /**
- * Starts the plug-in in a Spark Connect server. Name this class in {@code
+ * Starts the plug-in in a Spark Connect server. Add this class to {@code
  * spark.connect.grpc.interceptor.classes}.
  *
  * <p>If the jar was built for another version of Spark, no part of the plug-in starts, and each

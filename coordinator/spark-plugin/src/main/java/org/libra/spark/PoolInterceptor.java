@@ -1,4 +1,4 @@
 package org.libra.spark;
 
-/** The earlier name of {@link LibraInterceptor}. Settings that have this name keep working. */
+/** The old name of {@link LibraInterceptor}, kept so that existing configurations still work. */
 public final class PoolInterceptor extends LibraInterceptor {}

@@ -71,8 +71,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       ConfigResponse.Builder response = ConfigResponse.newBuilder();
       ConfigRequest.Operation operation = ((ConfigRequest) request).getOperation();
       if (operation.hasGetOption() && operation.getGetOption().getKeysCount() == 0) {
-        // Answer the handshake whatever the coordinator's protocol version, so that the coordinator
-        // can report a mismatch.
+        // Answer the handshake even if the protocol versions differ, so that the coordinator can
+        // report a mismatch.
         HandshakeResponse hello =
             new HandshakeResponse(
                 Protocol.VERSION, SparkVersion.runtimeVersion(), Protocol.FEATURES);

@@ -16,8 +16,8 @@ import org.libra.spark.tables.TableSettings;
 import scala.Tuple2;
 
 /**
- * Finds out which of Libra's promises hold on this server, from its settings and from the writes
- * that it has seen.
+ * Checks which of Libra's promises hold on this server. A promise is a guarantee to users, such as
+ * "Two writers lose no rows". The checks use the server's settings and its past writes.
  */
 final class Promises {
   private static final String WRITERS = "Two writers lose no rows";
@@ -31,7 +31,8 @@ final class Promises {
   final List<PromiseReport> reports = new ArrayList<>();
 
   /**
-   * Returns one report for each promise that holds, and one for each reason why a promise does not.
+   * Checks all guarantees. A guarantee that holds gets one report. Any other gets one report per
+   * problem.
    */
   static List<PromiseReport> check(SparkContext context) {
     if (!TableSettings.isConfigured()) {
@@ -164,7 +165,10 @@ final class Promises {
     }
   }
 
-  /** Iceberg takes the kind of a catalog either as a short name or as a class. */
+  /**
+   * Returns whether an Iceberg catalog has the given type, configured by short name or by class
+   * name.
+   */
   private static boolean isCatalog(SparkConf conf, String key, String type, String className) {
     return conf.get(key + ".type", "").equalsIgnoreCase(type)
         || conf.get(key + ".catalog-impl", "").equals(className);

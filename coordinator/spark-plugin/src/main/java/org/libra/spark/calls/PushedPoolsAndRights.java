@@ -6,7 +6,7 @@ import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.scheduler.CoreScheduler;
 
 /**
- * The pools and rights that Libra has pushed to this server, with their revision.
+ * The scheduler pools and access rights that Libra has pushed to this server, with their revision.
  *
  * <p>Each statement carries the minimum revision that it needs. A server with an older revision
  * refuses the statement. Libra then pushes the current state, and sends the statement again.

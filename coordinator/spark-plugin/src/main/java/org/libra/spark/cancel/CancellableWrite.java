@@ -14,13 +14,13 @@ import org.libra.spark.protocol.CancelledWriteStatus;
  * first, the commit is refused. If the commit is first, the cancellation is ignored, and the
  * statement succeeds.
  *
- * <p>Only operations that consist of one write have such an object. A script must stay cancellable
- * after its first commit.
+ * <p>An instance exists only for an operation that consists of a single write. A SQL script gets
+ * none, because it must stay cancellable after its first commit.
  */
 public final class CancellableWrite {
   /** The progress of the write. It determines how the write can be cancelled safely. */
   public enum Phase {
-    /** Spark analyses the statement. */
+    /** Spark is analyzing the statement. */
     PLANNING,
     /** The write is running, and will call {@link #beginCommit} before it changes anything. */
     CHECKS_CANCEL_BEFORE_COMMIT,
@@ -40,8 +40,8 @@ public final class CancellableWrite {
   }
 
   /**
-   * If a write still runs this long after its jobs were cancelled, it is assumed to hang outside a
-   * job. Spark may then interrupt its thread.
+   * How long a write may keep running after its jobs were cancelled. After that, it is considered
+   * stuck outside a job, and Spark may interrupt its thread.
    */
   private static final long HANGS_AFTER_NANOS = TimeUnit.SECONDS.toNanos(60);
 
@@ -60,7 +60,7 @@ public final class CancellableWrite {
 
   private CancellableWrite() {}
 
-  /** Notes that the operation of this thread is a single write. */
+  /** Registers the current thread's operation as a single write. */
   public static CancellableWrite register() {
     return ALL.computeIfAbsent(currentKey(), id -> new CancellableWrite());
   }
@@ -106,8 +106,8 @@ public final class CancellableWrite {
   }
 
   /**
-   * Call this before a write changes its table ahead of its commit. It throws if the statement was
-   * cancelled.
+   * Call this before modifying a table in a step that precedes the commit. It throws if the
+   * statement was cancelled.
    */
   public static void beginChangeBeforeCommit() {
     CancellableWrite write = current();
@@ -132,8 +132,9 @@ public final class CancellableWrite {
   }
 
   /**
-   * Cancels the jobs and lock waits of a write, unless its commit has begun. For an operation that
-   * is not a single write, this does so only if {@code onlyJobs} is set.
+   * Cancels an operation's jobs and stops it from waiting for locks. A single write is cancelled
+   * unless its commit has begun. Any other operation is cancelled here only if {@code onlyJobs} is
+   * set.
    *
    * @param onlyJobs whether the coordinator wants only the operation's jobs cancelled
    * @return whether Spark may also interrupt the operation's thread
@@ -164,7 +165,7 @@ public final class CancellableWrite {
     return phase != Phase.COMMITTING;
   }
 
-  /** Returns whether a write of this Spark Connect session runs. */
+  /** Returns whether the given Spark Connect session has a write in progress. */
   public static boolean isAnyRunningInSession(String session) {
     return List.copyOf(ALL.values()).stream()
         .anyMatch(write -> session.equals(write.session) && write.isRunning());

@@ -7,7 +7,7 @@ import org.apache.spark.errors.SparkCoreErrors;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 
-/** Lets a cancellation end the wait for a lock, without interrupting anything else. */
+/** Makes waiting for a lock cancellable. A thread is interrupted only while it is waiting. */
 public final class LockWaits {
   /** The threads that wait for a lock, each with the id of its operation. */
   private static final Map<Thread, String> WAITING = new ConcurrentHashMap<>();
@@ -39,7 +39,7 @@ public final class LockWaits {
     }
   }
 
-  /** Interrupts the threads of an operation that wait for a lock. */
+  /** Interrupts each of the operation's threads that is waiting for a lock. */
   static void cancel(String operation) {
     for (Thread thread : WAITING.keySet()) {
       WAITING.computeIfPresent(

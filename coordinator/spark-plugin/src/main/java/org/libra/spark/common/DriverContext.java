@@ -36,7 +36,7 @@ public final class DriverContext {
   /** Spark's local property with the id of the streaming query that a thread works for. */
   public static final String STREAM_ID_PROPERTY = "sql.streaming.queryId";
 
-  /** The session setting by which users allow Libra to run their own code, such as UDFs, twice. */
+  /** The session setting that allows Libra to rerun user code, such as UDFs. */
   public static final String REPEAT_CODE_KEY = "spark.libra.repeatQueriesWithCode";
 
   private static volatile SparkContext last;
@@ -83,7 +83,7 @@ public final class DriverContext {
         : Long.parseLong(started);
   }
 
-  /** Returns a local property of this thread; null if it has none of that name. */
+  /** Returns a Spark local property of this thread, or null if it is not set. */
   public static String localProperty(String key) {
     Option<SparkContext> active = SparkContext$.MODULE$.getActive();
     return active.isDefined() ? active.get().getLocalProperty(key) : null;

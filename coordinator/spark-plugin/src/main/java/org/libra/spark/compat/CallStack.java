@@ -44,9 +44,9 @@ public final class CallStack {
   private CallStack() {}
 
   /**
-   * Returns whether this thread plans the statement that a client has sent. Returns false for a
-   * statement nested in a script, command or procedure, and for one that a library runs internally,
-   * for example to save an ML model.
+   * Returns whether this thread is planning the statement that a client has sent. Returns false for
+   * a statement nested in a script, command or procedure, and for one that a library runs
+   * internally, for example to save an ML model.
    */
   public static boolean isPlanningTopLevelStatement() {
     return has(ExecuteThreadRunner.class.getName()::equals, (type, method) -> true)
@@ -106,7 +106,7 @@ public final class CallStack {
             });
   }
 
-  /** Returns whether Delta or Iceberg is running an internal plan, such as a read of its log. */
+  /** Returns whether Delta or Iceberg is running an internal plan, such as a Delta log scan. */
   public static boolean isInDeltaOrIceberg() {
     return has(
         type ->
@@ -119,7 +119,8 @@ public final class CallStack {
   /**
    * Returns whether the current call stack contains a matching method.
    *
-   * @param types tests each frame's class name. It runs first, because method names are slow to get
+   * @param types tests each frame's class name. It runs first, because looking up a frame's method
+   *     name is slow
    * @param method tests the class name and method name of each frame that passed {@code types}
    */
   private static boolean has(Predicate<String> types, BiPredicate<String, String> method) {

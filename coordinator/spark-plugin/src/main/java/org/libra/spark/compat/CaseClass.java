@@ -17,7 +17,7 @@ import scala.Product;
 public final class CaseClass {
   private CaseClass() {}
 
-  /** Returns a copy of an instance, with another value in one field. */
+  /** Returns a copy of an instance, with one field set to a new value. */
   @SuppressWarnings("unchecked")
   public static <T extends Product> T copy(T original, String field, Object value) {
     Map<String, Object> fields = new HashMap<>();

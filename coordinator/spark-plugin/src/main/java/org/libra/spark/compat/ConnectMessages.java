@@ -8,8 +8,7 @@ import java.util.Set;
  */
 public final class ConnectMessages {
   /**
-   * Messages that carry code of the client. Spark runs some of that code before there is a plan to
-   * check.
+   * Messages that carry user code. Spark runs some of that code before there is a plan to check.
    */
   public static final Set<String> USER_CODE_MESSAGES =
       Set.of(

@@ -31,8 +31,8 @@ public final class DeltaLogStore {
   private static final String OWN_CLASS = DELTA_PACKAGE + "storage.LibraLogStore";
 
   /**
-   * The setting that names Delta's log store. The key omits the prefix {@code spark.}, so that
-   * Spark does not send it to executors. They lack the subclass, and only read the log.
+   * The config key for Delta's log store class. It omits the {@code spark.} prefix, so that Spark
+   * does not send the setting to executors. Executors lack the subclass, and only read the log.
    */
   private static final String SETTING = "delta.logStore.class";
 
@@ -62,7 +62,7 @@ public final class DeltaLogStore {
 
         public void write(Path file, Iterator lines, boolean overwrite, Configuration conf) {
           Consumer after = (Consumer) around.apply(file);
-          // Janino runs a finally block twice if it throws.
+          // Do not use finally here: Janino runs a finally block twice if the block throws.
           Throwable failure = null;
           try {
             super.write(file, lines, overwrite, conf);
@@ -85,7 +85,8 @@ public final class DeltaLogStore {
    * has chosen another log store.
    *
    * @param around is called before each write of a log file, and returns a callback to run after
-   *     the write. The callback receives the write's error, which it must rethrow, or null
+   *     the write. The callback receives null on success. Otherwise it receives the write's error,
+   *     and must rethrow it
    */
   public static synchronized void install(
       SparkConf conf, Function<Path, Consumer<Throwable>> around) {
@@ -128,12 +129,12 @@ public final class DeltaLogStore {
     return isInstalled;
   }
 
-  /** Returns why Delta does not use the subclass; null if it does, or if there is no Delta. */
+  /** Returns why the plug-in's log store is not installed; null if it is, or if Delta is absent. */
   public static String notInstalledReason() {
     return problem;
   }
 
-  /** Returns whether this is a command of Delta that changes its table in a single commit. */
+  /** Returns whether this is a Delta command that changes its table in a single commit. */
   public static boolean isSingleCommitCommand(LogicalPlan command) {
     return command.getClass().getName().startsWith(DELTA_PACKAGE)
         && COMMANDS_WITH_ONE_COMMIT.contains(command.getClass().getSimpleName());

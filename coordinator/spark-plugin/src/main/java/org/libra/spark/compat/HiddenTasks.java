@@ -6,8 +6,8 @@ import org.apache.spark.scheduler.TaskSetManager;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Hides the waiting tasks of a stage from Spark's scheduler, by giving the stage empty lists. The
- * caller must hold the scheduler's lock.
+ * Hides a stage's pending tasks from Spark's scheduler, by swapping in empty task lists. The caller
+ * must hold the scheduler's lock.
  */
 public final class HiddenTasks {
   private static final Field TASKS = field("pendingTasks");
@@ -36,19 +36,22 @@ public final class HiddenTasks {
     }
   }
 
-  /** Returns whether this Spark has the fields that this class changes. */
+  /** Returns whether the running Spark version has the private fields that this class needs. */
   public static boolean isSupported() {
     return TASKS != null && SPECULATIVE_TASKS != null && LOCALITY != null && LOCALITY_SINCE != null;
   }
 
-  /** Gives the stage its lists back, and adds the tasks that have failed in the meantime. */
+  /**
+   * Restores the stage's task lists, and adds any tasks queued in the meantime, such as retries.
+   */
   public void showAgain() {
     var added = CollectionConverters.asJava(stage.pendingTasks().all());
     var addedSpeculative = CollectionConverters.asJava(stage.pendingSpeculatableTasks().all());
     try {
       TASKS.set(stage, tasks);
       SPECULATIVE_TASKS.set(stage, speculativeTasks);
-      // A stage that finds no tasks stops waiting for the executors that have its data.
+      // Restore the locality level. Spark relaxes it when a stage has no pending tasks, so the
+      // stage would no longer wait for the executors that hold its data.
       if (LOCALITY.getInt(stage) > locality) {
         LOCALITY.setInt(stage, locality);
         LOCALITY_SINCE.setLong(stage, localitySince);

@@ -22,8 +22,8 @@ public final class JdkInternals {
   }
 
   /**
-   * Makes sockets that bind to 0.0.0.0 bind to this address instead. Needs {@code --add-opens} for
-   * {@code java.base/java.net}.
+   * Replaces the wildcard address, so that sockets bind to the given address instead of 0.0.0.0.
+   * Needs {@code --add-opens} for {@code java.base/java.net}.
    */
   public static void setWildcardAddress(InetAddress address) throws ReflectiveOperationException {
     Object addresses = field(InetAddress.class, "impl").get(null);

@@ -37,7 +37,7 @@ public final class PrivateMembers {
     }
   }
 
-  /** Returns the names of the tables whose columns and files a session remembers. */
+  /** Returns the names of the tables in a session's relation cache. */
   @SuppressWarnings("unchecked")
   public static List<QualifiedTableName> cachedTableNames(SessionCatalog catalog) {
     try {

@@ -3,12 +3,12 @@ package org.libra.spark.compat;
 import java.util.Set;
 
 /**
- * Classes of Spark that the plug-in knows only by name, because some of them are not on every class
- * path.
+ * Names of Spark classes. They are strings because some of the classes may be missing from the
+ * class path.
  *
  * <p>If Spark renamed such a class, the plug-in would still compile, but would silently skip a
- * check or a lock. So a test checks that each name exists in Spark's jars. Names have no package,
- * unless the comment says so.
+ * check or a lock. So a test checks that each name exists in Spark's jars. These are simple class
+ * names, unless noted otherwise.
  */
 public final class SparkClasses {
   /** Commands that create a table. In append mode they may write to an existing one instead. */
@@ -21,8 +21,8 @@ public final class SparkClasses {
           "SaveAsV1TableCommand");
 
   /**
-   * Other commands that change a table. They need an exclusive lock on it, because an INSERT relies
-   * on the partitions that it has seen at its start.
+   * Commands that alter, drop, load or truncate a table. They need an exclusive table lock, because
+   * a concurrent INSERT relies on the partitions that it saw when it started.
    */
   public static final Set<String> CHANGE_TABLE_COMMANDS =
       Set.of(
@@ -55,7 +55,7 @@ public final class SparkClasses {
    */
   public static final String HIVE_INSERT_DIRECTORY_COMMAND = "InsertIntoHiveDirCommand";
 
-  /** Nodes and expressions that run code of a user. */
+  /** Nodes and expressions that run user code. */
   public static final Set<String> USER_CODE_NODES =
       Set.of(
           "AppendColumns",
@@ -88,7 +88,9 @@ public final class SparkClasses {
       Set.of(
           "ConsoleTable$", "MemorySink", "NoopTable$", "RatePerMicroBatchTable", "RateStreamTable");
 
-  /** Writes of streaming queries. Spark does not count them as commands. */
+  /**
+   * Plan nodes that write the output of a streaming query. Spark does not count them as commands.
+   */
   public static final Set<String> STREAM_WRITE_NODES =
       Set.of("WriteToMicroBatchDataSource", "WriteToStream");
 
@@ -99,12 +101,12 @@ public final class SparkClasses {
   /** The class name prefix of all plan nodes that read a stream. */
   public static final String STREAM_SOURCE_PREFIX = "Streaming";
 
-  /** Errors with which a catalog says that a table or its schema does not exist. */
+  /** Exceptions that a catalog throws when a table or its schema does not exist. */
   public static final Set<String> NOT_FOUND_ERRORS =
       Set.of("NoSuchDatabaseException", "NoSuchNamespaceException", "NoSuchTableException");
 
   /**
-   * Plan nodes that name each input column that they use. Their result does not change when an
+   * Plan nodes that refer to their input columns explicitly. Their result does not change when an
    * input table gets another column.
    */
   public static final Set<String> NODES_WITH_EXPLICIT_INPUT_COLUMNS =
@@ -157,7 +159,7 @@ public final class SparkClasses {
         || (name.startsWith("org.apache.spark.sql.catalyst.") && !name.contains(".encoders."));
   }
 
-  /** Runs Hive's metastore in this thread, with the arguments of its command line. */
+  /** Runs Hive's metastore in this thread, with the given command-line arguments. */
   public static void runMetastore(String[] arguments) throws ReflectiveOperationException {
     Class.forName(METASTORE).getMethod("main", String[].class).invoke(null, (Object) arguments);
   }

@@ -10,10 +10,10 @@ import java.util.regex.Pattern;
 import org.apache.spark.package$;
 
 /**
- * Compares the Spark that this jar was built for with the Spark that runs.
+ * Checks that this jar was built for the running Spark version.
  *
- * <p>The plug-in uses internal classes of Spark, which change between minor versions. So a jar fits
- * only one minor version, with its patch releases and the builds of vendors.
+ * <p>The plug-in uses internal classes of Spark, which change between minor versions. So a jar
+ * supports only one minor version, including its patch releases and vendor builds.
  */
 public final class SparkVersion {
   private static final Pattern MINOR = Pattern.compile("\\d+\\.\\d+");
@@ -32,7 +32,7 @@ public final class SparkVersion {
 
   private SparkVersion() {}
 
-  /** Throws {@link MismatchException} if this jar does not fit the Spark that runs. */
+  /** Throws {@link MismatchException} if this jar does not support the running Spark version. */
   public static void checkCompatible() {
     Optional<String> mismatch = mismatchMessage();
     if (mismatch.isPresent()) {
@@ -55,7 +55,7 @@ public final class SparkVersion {
     }
   }
 
-  /** Returns the full version of the Spark that runs, such as {@code 4.1.0-amzn-0}. */
+  /** Returns the running Spark's full version, such as {@code 4.1.0-amzn-0}. */
   public static String runtimeVersion() {
     return package$.MODULE$.SPARK_VERSION();
   }

@@ -13,8 +13,9 @@ import org.apache.spark.util.Utils;
 import scala.Option;
 
 /**
- * Looks into the objects of Delta Lake and Apache Iceberg. The plug-in is built without their jars,
- * so it needs reflection. If a release lacks a method, the statement fails.
+ * Inspects Delta Lake and Apache Iceberg objects. The plug-in is built without those libraries, so
+ * it uses reflection. If the installed version lacks an expected method, the user's statement
+ * fails.
  */
 public final class TableFormats {
   static final String DELTA = "org.apache.spark.sql.delta.";
@@ -33,11 +34,11 @@ public final class TableFormats {
   /**
    * The catalog entry and the folder of a Delta table.
    *
-   * @param entry empty if the statement names the table by its path
+   * @param entry empty if the statement refers to the table by its path
    */
   public record DeltaTable(Option<CatalogTable> entry, String folder) {}
 
-  /** Returns the table behind an object of Delta; null for all other objects. */
+  /** Returns the table behind a Delta table, relation, sink or clone source; otherwise null. */
   public static DeltaTable deltaTable(Object object) {
     if (object == null || !isDeltaObject(object)) {
       return null;
@@ -66,7 +67,7 @@ public final class TableFormats {
 
   /**
    * Returns the id and version of the Delta table that a scan would read now. Returns "" if the
-   * file index does not follow a Delta log.
+   * file index is not Delta's {@code TahoeLogFileIndex}.
    */
   public static String deltaSnapshotVersion(FileIndex files) {
     if (!files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")) {
@@ -77,7 +78,7 @@ public final class TableFormats {
   }
 
   /**
-   * A table of Iceberg.
+   * An Iceberg table.
    *
    * @param name the full name, with dots and without quotes
    */
@@ -103,7 +104,7 @@ public final class TableFormats {
     return new IcebergTable(callGetterChain(base, "name"), callGetterChain(base, "properties"));
   }
 
-  /** Returns the folder that an identifier of Iceberg names; null if it is a name in a catalog. */
+  /** Returns the folder of an Iceberg {@code PathIdentifier}; null for any other identifier. */
   public static String icebergFolder(Identifier identifier) {
     boolean isPath = identifier.getClass().getName().equals(ICEBERG + "spark.PathIdentifier");
     // Remove a "#name" suffix, which selects a branch or a metadata table.
@@ -126,7 +127,7 @@ public final class TableFormats {
     }
   }
 
-  /** Returns whether this is Spark's wrapper around a Java function of Iceberg. */
+  /** Returns whether this is Spark's wrapper around a Java function defined by Iceberg. */
   public static boolean isIcebergFunctionWrapper(Object function) {
     Field[] captured = function.getClass().getDeclaredFields();
     if (!function.getClass().getName().startsWith("org.apache.spark.sql.")
@@ -142,8 +143,8 @@ public final class TableFormats {
   public static void setIcebergSnapshotProperty(String key, String value) {
     try {
       ClassLoader loader = Utils.getContextOrSparkClassLoader();
-      // Set Iceberg's private thread-local directly. The public API must wrap the commit in a
-      // callback. A Spark rule cannot do that, because it returns before the commit begins.
+      // Set Iceberg's private thread-local directly. The public API requires wrapping the commit in
+      // a callback, but a Spark rule returns before the commit begins.
       Field field =
           Class.forName(ICEBERG + "spark.CommitMetadata", true, loader)
               .getDeclaredField("COMMIT_PROPERTIES");
@@ -159,7 +160,7 @@ public final class TableFormats {
     }
   }
 
-  /** Calls methods without parameters, each on the result of the one before. */
+  /** Calls a chain of no-argument methods by reflection, as in {@code object.a().b()}. */
   @SuppressWarnings("unchecked")
   public static <T> T callGetterChain(Object object, String... methods) {
     Object value = object;

@@ -30,7 +30,9 @@ public final class DeltaCommits {
 
   private DeltaCommits() {}
 
-  /** Runs before Delta writes a file of a table's log. Returns what must run afterwards. */
+  /**
+   * Called before Delta writes a file to a table's log. Returns a callback to run after the write.
+   */
   public static Consumer<Throwable> beginLogFileWrite(Path file) {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
       return afterWrite(() -> {}, () -> {});
@@ -53,8 +55,8 @@ public final class DeltaCommits {
   private static Consumer<Throwable> afterWrite(Runnable release, Runnable allowCancel) {
     return failure -> {
       release.run();
-      // Another commit has taken this number, so nothing was changed. Allow cancellation again,
-      // because Delta's retry may have to wait for a lock.
+      // If the file exists, another writer committed first and this attempt changed nothing. Allow
+      // cancellation again, because Delta's retry may have to wait for a lock.
       if (failure instanceof FileAlreadyExistsException) {
         allowCancel.run();
       }

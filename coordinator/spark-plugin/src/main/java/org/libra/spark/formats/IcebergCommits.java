@@ -37,8 +37,8 @@ public final class IcebergCommits extends SparkStrategy {
     if (plan instanceof V2WriteCommand command
         && command.table() instanceof DataSourceV2Relation relation) {
       int field = plan.productElementNames().indexOf(WRITE_FIELD);
-      // Wrap only Iceberg's own Write. The wrapper is in another package, so this strategy skips
-      // the copied plan, and Spark's own strategy plans it.
+      // Wrap the Write only if its class is in Iceberg's package. An already wrapped Write fails
+      // this test, so Spark's built-in strategy handles the rewritten plan.
       if (field >= 0
           && plan.productElement(field) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {

@@ -17,8 +17,8 @@ import org.sparkproject.connect.grpc.Metadata;
 /**
  * The user on whose behalf a thread runs.
  *
- * @param principals the grantees whose grants apply: the user, each of the user's groups, and
- *     everyone
+ * @param principals the names under which the user can hold grants: the user name, {@code group
+ *     NAME} for each group, and {@code everyone}
  * @param isAdmin whether the user may do everything
  * @param hasReadOnlyToken whether the user's token is read-only
  * @param retriedAfterServerLoss whether the statement is a retry after the loss of a Spark server
@@ -64,7 +64,7 @@ public record Caller(
         name, principals, info.isAdmin(), info.hasReadOnlyToken(), info.retriedAfterServerLoss());
   }
 
-  /** Returns the caller of a request. {@code user} is null if the request names no user. */
+  /** Returns the caller of a request. {@code user} is null if the request has no user name. */
   public static Caller of(String user, Metadata headers) {
     byte[] header = headers.get(HEADER);
     if (header == null) {

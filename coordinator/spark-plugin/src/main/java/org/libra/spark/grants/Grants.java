@@ -59,7 +59,7 @@ public final class Grants {
     current = new Grants(state);
   }
 
-  /** Returns the grants that Libra has pushed last. */
+  /** Returns the grants most recently pushed by Libra. */
   public static Grants current() {
     return current;
   }

@@ -70,7 +70,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
     return "GRANT " + right + on + " TO " + user;
   }
 
-  /** Returns this right as a grant to the caller, in the format for messages to Libra. */
+  /** Converts this right to a grant message, with the caller as the grantee. */
   public GrantMessages.Grant toMessage() {
     return new Grants.Grant(right, object, caller.name()).toMessage();
   }

@@ -14,6 +14,6 @@ public enum Right {
   OWN,
   /** Read and write the files below a path, or use an external data source such as JDBC. */
   PATH,
-  /** Run code of one's own inside Spark: Python functions, jars, scripts. */
+  /** Run user code inside Spark: Python functions, jars, scripts. */
   CODE
 }

@@ -28,7 +28,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
     TABLE,
     PATH,
     CODE,
-    /** A command of Spark that no grant can allow. Only administrators run it. */
+    /** A Spark command that only administrators may run. It cannot be granted. */
     COMMAND
   }
 
@@ -39,7 +39,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   /** Returns a catalog, schema or table. {@code owner} may be null. */
   public static Securable catalogObject(Kind kind, List<String> name, String owner) {
-    // Use a loop, because this runs for every statement and a Java stream is several times slower.
+    // This runs for every statement, so use a loop: a Java stream is several times slower.
     String[] lowerCase = new String[name.size()];
     for (int i = 0; i < lowerCase.length; i++) {
       lowerCase[i] = name.get(i).toLowerCase(Locale.ROOT);
@@ -124,8 +124,8 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   /**
-   * Returns the name for messages. Catalogs and schemas start with their kind, as in {@code SCHEMA
-   * sales}.
+   * Returns the display name. For a catalog or schema, it is prefixed with the kind, as in {@code
+   * SCHEMA sales}.
    */
   @Override
   public String toString() {

@@ -26,7 +26,8 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
   /** The JVM calls this in the main thread. */
   public static void premain(String arguments) {
     Thread.currentThread().setUncaughtExceptionHandler(new BatchAgent());
-    // All threads inherit the user from the main thread, also those that serve Python.
+    // All threads inherit the user from the main thread, including those that handle calls from
+    // Python.
     CurrentUserContext.CURRENT_USER().set(System.getenv(USER_ENV_VAR));
   }
 

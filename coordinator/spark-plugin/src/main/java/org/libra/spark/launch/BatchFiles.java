@@ -19,8 +19,8 @@ import org.apache.spark.util.Utils;
 
 /**
  * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does
- * in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. It also
- * ignores aliases there, such as the {@code b.conf} in {@code a.conf#b.conf}.
+ * in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. In that
+ * mode, Spark also ignores aliases, such as the {@code b.conf} in {@code a.conf#b.conf}.
  *
  * <p>Downloading and unpacking need Spark's settings and more memory, so {@link #main} does them in
  * a separate process.
@@ -44,7 +44,7 @@ public final class BatchFiles {
   }
 
   /**
-   * An entry of a list of files.
+   * One entry of {@code --files} or {@code --archives}.
    *
    * @param alias the name after {@code #}; empty if there is none
    */
@@ -76,8 +76,8 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns whether this entry names exactly one file or folder: a local path that exists, or a
-     * remote URL without wildcards. Other entries are left to Spark.
+     * Returns whether this entry refers to exactly one file or folder: a local path that exists, or
+     * a remote URL without wildcards. Other entries are left to Spark.
      */
     boolean isSingle() {
       return local() == null ? !name().matches("|.*[*?\\[{].*") : Files.exists(local());
@@ -127,8 +127,8 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive out of the working folder if it would be unpacked into a folder with the same
-   * path as the archive file. The archive stays if the batch also lists it as a file or jar.
+   * Moves an archive out of the working folder if it occupies the path needed for its unpacked
+   * contents. The archive stays if the batch also lists it as a file or jar.
    */
   private Entry makeRoom(Entry archive) throws IOException {
     Path target = work.resolve(archive.name());

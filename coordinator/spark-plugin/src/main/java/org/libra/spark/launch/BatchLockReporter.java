@@ -11,7 +11,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Reports the table locks of a batch program to the coordinators. This runs in the program's own
+ * Reports a batch program's table locks to the coordinators. This runs in the program's own
  * process, because the program can outlive the {@code BatchDriver} that started it.
  */
 public final class BatchLockReporter {

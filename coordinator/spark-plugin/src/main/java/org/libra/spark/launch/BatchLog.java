@@ -70,7 +70,7 @@ public final class BatchLog {
     this.coordinators = coordinators;
   }
 
-  /** Takes the list of log nodes and the log's size limit from a coordinator's answer. */
+  /** Updates the log's replica nodes and size limit from a coordinator's response. */
   public void updateReplicasAndSizeLimit(BatchMessages.Response answer) {
     Map<Integer, String> named = new HashMap<>();
     answer.logReplicas().forEach(node -> named.put(node.id(), node.url()));
@@ -143,8 +143,8 @@ public final class BatchLog {
   }
 
   /**
-   * Truncates the log to Libra's size limit once it is far above it, so that it cannot fill the
-   * disk.
+   * Truncates the log to Libra's size limit if it has grown far beyond that limit. This keeps the
+   * disk from filling up.
    */
   public void truncateIfTooLong() {
     if (file.toFile().length() - maxLength > MAX_REST) {

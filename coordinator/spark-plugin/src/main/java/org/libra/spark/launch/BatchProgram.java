@@ -110,8 +110,8 @@ public final class BatchProgram {
   }
 
   /**
-   * Writes Spark's settings into a file that only this user can read. They can contain secrets, and
-   * command lines are visible to all users.
+   * Writes Spark's settings into a file that only this user can read. The settings can contain
+   * secrets, which all users could see on a command line.
    */
   public static Path writeSparkConfFile(Path folder, Map<String, String> settings)
       throws IOException {
@@ -128,8 +128,7 @@ public final class BatchProgram {
   }
 
   /**
-   * Returns the program that an earlier driver in this folder has started; null if it has started
-   * none.
+   * Returns the program that an earlier driver started in this folder, or null if there is none.
    */
   public static BatchProgram startedByEarlierDriver(Path folder) {
     return Files.exists(mark(folder)) ? new BatchProgram(folder, null) : null;
@@ -160,8 +159,8 @@ public final class BatchProgram {
   }
 
   /**
-   * Runs a command in the working folder before the program, until it ends or the batch must stop.
-   * The log gets the command's output only if it fails.
+   * Runs a setup command in the program's working directory. Waits until the command exits or the
+   * batch is stopped. If the command fails, its output is appended to the batch's log.
    */
   public static void runSetupCommand(
       Path folder, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
@@ -305,7 +304,7 @@ public final class BatchProgram {
 
   /**
    * Returns whether a process belongs to this batch: it has inherited the environment variable that
-   * names the batch's folder. This works only on Linux.
+   * contains the path of the batch's folder. This works only on Linux.
    */
   private boolean hasInheritedFolder(ProcessHandle process) {
     try {

@@ -38,7 +38,9 @@ import org.slf4j.LoggerFactory;
  * The HTTP client with which a driver talks to Libra's coordinators. Any coordinator can answer.
  */
 public final class CoordinatorClient {
-  /** The environment variable with the secret that proves that Libra has launched this driver. */
+  /**
+   * The environment variable that holds the driver's secret, which proves that Libra launched it.
+   */
   public static final String SECRET_ENV_VAR = "SPARK_LIBRA_SECRET";
 
   /**

@@ -4,7 +4,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.regex.Pattern;
 
-/** Finds the lines of a program's output that say why it has failed. */
+/** Extracts the error message from the output of a failed program. */
 public final class ExceptionExtractor {
   private static final int MAX_LINES = 20;
   private static final int MAX_LINE = 1_000;

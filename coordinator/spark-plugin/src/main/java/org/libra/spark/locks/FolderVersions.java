@@ -22,7 +22,7 @@ public final class FolderVersions {
 
   private final NavigableMap<String, Version> folders = new TreeMap<>();
 
-  /** The version of all folders that are not listed. */
+  /** The default version, used for folders that have no entry in {@link #folders}. */
   private Version floor;
 
   private List<String> changing = List.of();

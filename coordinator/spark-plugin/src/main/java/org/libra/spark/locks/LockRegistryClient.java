@@ -14,8 +14,8 @@ import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 
 /**
- * Tracks this process's locks in the registry of a Libra cluster, and caches the registry's folder
- * versions.
+ * The client of the registry in which Libra's coordinators store locks and folder versions. It
+ * tracks this process's locks, and caches the versions.
  *
  * <p>This class sends nothing itself. A coordinator polls {@link #awaitNextReport}; in a batch
  * program, a background thread does. Each report lists all locks of this process, so a lost or
@@ -57,8 +57,8 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Takes the answer to an earlier report, and returns the next report. Waits up to two seconds for
-   * a change.
+   * Applies the registry's answer to an earlier report, and returns the next report. Waits up to
+   * two seconds for a change.
    *
    * @param answer null if there is no new answer
    */
@@ -106,8 +106,8 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Returns the version of a folder. Null while its files change, or if no coordinator answers in
-   * time.
+   * Returns the version of a folder. Returns null while its files are changing, or if no
+   * coordinator answers in time.
    *
    * @param since a {@link System#nanoTime}; the version covers all writes that had ended by then
    */
@@ -242,7 +242,7 @@ public final class LockRegistryClient {
       }
     }
 
-    /** Gives the lock up, whether it is held or not. */
+    /** Releases the lock, or withdraws the request if the lock has not been granted yet. */
     public void release() {
       synchronized (LockRegistryClient.this) {
         locks.remove(this);

@@ -6,23 +6,24 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.libra.spark.common.DriverContext;
 
 /**
- * Says where a statement or a batch keeps the locks and versions of tables.
+ * Where table locks and table versions are stored: in the coordinators' registry, in files, or
+ * both.
  *
- * @param registry the client of the cluster's lock registry; null if no coordinator has named a
- *     registry. Coordinators of older releases never name one
+ * @param registry the client of the cluster's lock registry; null if no coordinator has sent a
+ *     registry id. Older coordinators never send one
  * @param hasFiles whether locks and versions are kept in files, where older plug-ins expect them
  */
 public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
   /**
-   * The local property that has the storage of a statement: {@code registry:ID} or {@code
+   * The local property that selects a statement's lock storage: {@code registry:ID} or {@code
    * files:ID}.
    */
   public static final String LOCAL_PROPERTY_KEY = "libra.locks";
 
   /**
-   * The fallback for a request without a lock storage header, which comes from an older coordinator
-   * or directly from a client. Such a request uses both lock files and the registry that polled
-   * this server most recently.
+   * The default for requests without a lock storage header: use file locks and also the registry
+   * that last polled this server. Such requests come from older coordinators or directly from
+   * clients.
    */
   public static final String FILES_AND_LAST_REGISTRY = "last";
 
@@ -30,7 +31,7 @@ public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
 
   /**
    * The client for each registry id. Several clusters can use one Spark server, for example after a
-   * restore.
+   * cluster is restored from a backup.
    */
   private static final Map<String, LockRegistryClient> REGISTRIES = new ConcurrentHashMap<>();
 
@@ -62,8 +63,8 @@ public record LockStorage(LockRegistryClient registry, boolean hasFiles) {
   }
 
   /**
-   * Returns whether this storage sees the table versions of all writers. It does not if it uses
-   * only files while other statements on this server use a registry.
+   * Returns whether this storage sees the table versions of all writers. Returns false if this
+   * storage uses only files, but other statements on this server use a registry.
    */
   public boolean hasVersionsOfAllWriters() {
     return registry != null || REGISTRIES.isEmpty();

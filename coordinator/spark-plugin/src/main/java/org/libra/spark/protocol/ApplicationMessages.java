@@ -32,7 +32,7 @@ public final class ApplicationMessages {
       return new Report(driverId, "starting", secret, null, null, null, null, null, 0, false, null);
     }
 
-    /** Creates the report that the Spark Connect server accepts connections. */
+    /** Creates the report sent once the Spark Connect server accepts connections. */
     public static Report ready(
         String driverId,
         String secret,
@@ -62,12 +62,12 @@ public final class ApplicationMessages {
           driverId, "running", null, null, null, null, null, null, executors, lacksExecutors, null);
     }
 
-    /** Creates the report that Spark failed to start. */
+    /** Creates the report sent when Spark fails to start. */
     public static Report failed(String driverId, String reason) {
       return new Report(driverId, "failed", null, null, null, null, null, null, 0, false, reason);
     }
 
-    /** Creates the report that the driver is exiting. */
+    /** Creates the report sent when the driver is exiting. */
     public static Report ended(String driverId) {
       return new Report(driverId, "ended", null, null, null, null, null, null, 0, false, null);
     }

@@ -4,7 +4,7 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 import java.util.Map;
 
-/** The messages between a coordinator and the driver of a batch. */
+/** The messages between a coordinator and the driver of a batch (a spark-submit job). */
 public final class BatchMessages {
   private BatchMessages() {}
 
@@ -15,7 +15,7 @@ public final class BatchMessages {
    * @param phase {@code starting}, {@code running} or {@code ended}
    * @param exitCode null while the program runs, or if it vanished without an exit code
    * @param errorLines the output lines that explain a failure
-   * @param logLength how many bytes the program has written
+   * @param logLength the size of the program's log so far, in bytes
    * @param replicasWithFullLog the ids of the coordinators that have the whole log
    */
   public record Report(
@@ -48,10 +48,11 @@ public final class BatchMessages {
   /**
    * A coordinator's answer to a {@link Report}.
    *
-   * @param mustStopProgram whether the driver must stop the program, and then report its end
+   * @param mustStopProgram whether the driver must stop the program, and then report the phase
+   *     {@code ended}
    * @param logReplicas the coordinators that store the log
    * @param maxLogBytes the size limit of the stored log
-   * @param submitCommand the program to run; set only in the answer that permits the start
+   * @param submitCommand the program to run; set only in the answer that lets the program start
    */
   public record Response(
       @JsonProperty("wanted") boolean mayContinue,
@@ -82,7 +83,7 @@ public final class BatchMessages {
   /**
    * A file that the driver must put into the program's working folder.
    *
-   * @param url the file's path on every coordinator
+   * @param url the URL path for downloading the file from any coordinator
    */
   public record FileToDownload(String name, String url, String sha256) {}
 

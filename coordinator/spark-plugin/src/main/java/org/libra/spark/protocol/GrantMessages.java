@@ -21,7 +21,7 @@ public final class GrantMessages {
    * A GRANT or REVOKE statement that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
-   * @param granteesMarkedAsUser the grantees that the statement marks with the keyword {@code USER}
+   * @param granteesMarkedAsUser the grantees preceded by the keyword {@code USER}
    */
   public record Request(
       String id,
@@ -35,7 +35,8 @@ public final class GrantMessages {
    * Libra's answer to a {@link Request}. Older coordinators send only the first two fields.
    *
    * @param error why the statement failed; empty on success
-   * @param rightWouldRemain true if the REVOKE failed because the right would remain
+   * @param rightWouldRemain true if the REVOKE failed because the grantee would still have the
+   *     right
    */
   public record Answer(
       String id,

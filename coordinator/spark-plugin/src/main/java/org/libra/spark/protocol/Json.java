@@ -18,7 +18,7 @@ import java.util.List;
  * Reads and writes the messages of this package.
  *
  * <p>A missing field is an error, unless it is marked {@link MayBeAbsent}. An unknown field is
- * ignored, because the sender may be of a later release.
+ * ignored, because the sender may run a newer release.
  */
 public final class Json {
   private static final ObjectMapper MAPPER =
@@ -35,7 +35,7 @@ public final class Json {
   /**
    * Parses a message.
    *
-   * @throws IOException if the text is not such a message. The error names the wrong field
+   * @throws IOException if the text is not such a message. The error says which field is invalid
    */
   public static <T> T read(String text, Class<T> type) throws IOException {
     T message = MAPPER.readValue(text, type);

@@ -3,15 +3,18 @@ package org.libra.spark.protocol;
 import java.util.List;
 import java.util.Map;
 
-/** What this process and a coordinator tell each other about the locks and versions of tables. */
+/**
+ * The messages between this process and the coordinators' lock registry, about table locks and
+ * folder versions. A folder's version increases when its files change.
+ */
 public final class LockMessages {
   private LockMessages() {}
 
   /**
    * All locks that this process holds or wants.
    *
-   * @param sequence rises with each change
-   * @param knownVersion the highest version of a folder that this process knows
+   * @param sequence a counter that increases whenever this process's locks change
+   * @param knownVersion the highest version number that this process has seen for any folder
    */
   public record ProcessReport(
       String process, long sequence, List<RequestedLock> locks, long knownVersion) {}
@@ -19,11 +22,12 @@ public final class LockMessages {
   /**
    * A lock that this process holds or waits for.
    *
-   * @param name what is locked. A folder's name ends with a slash. The name is empty if the lock
-   *     only announces {@code changes}
-   * @param isPublishing whether the owner is about to change files, so the lock must not time out
+   * @param name what is locked. A folder's name ends with a slash. The name is empty if the request
+   *     locks nothing and only reports the folders in {@code changes}
+   * @param isPublishing whether the lock holder is about to change files, so the lock must not time
+   *     out
    * @param changes the folders that get a new version when the lock is released
-   * @param ticket the queue number with which this process got the lock; 0 while it waits
+   * @param ticket the lock's queue number, once the lock is granted; 0 until then
    */
   public record RequestedLock(
       long id,
@@ -38,9 +42,10 @@ public final class LockMessages {
    * The registry's answer to a {@link ProcessReport}. {@code process} and {@code sequence} identify
    * that report.
    *
-   * @param locks the locks of the report, without those that are lost
+   * @param locks the queue state of each reported lock. Locks that the process has lost are omitted
    * @param versions the new version of each folder changed since the report's {@code knownVersion}
-   * @param versionFloor the minimum version of all folders, including those that are not listed
+   * @param versionFloor a lower bound: every folder, listed or not, counts as having at least this
+   *     version
    * @param changing the folders whose files are being changed
    */
   public record RegistryResponse(
@@ -62,7 +67,7 @@ public final class LockMessages {
   /**
    * The place of a lock in the queue.
    *
-   * @param waitsFor the operations or batches that come first; empty if the lock is held
+   * @param waitsFor the operations or batches ahead in the queue; empty if the lock is held
    */
   public record QueuedLock(long id, long ticket, List<String> waitsFor) {}
 }

@@ -6,9 +6,8 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
 /**
- * Marks a field of a message that a sender may leave out. An absent list is read as empty, an
- * absent number as 0, an absent flag as false, and anything else as null. All other fields are
- * required.
+ * Marks a message field as optional. An absent list is read as empty, an absent number as 0, an
+ * absent flag as false, and anything else as null. Fields without this annotation are required.
  */
 @Retention(RetentionPolicy.RUNTIME)
 @Target({ElementType.FIELD, ElementType.METHOD, ElementType.PARAMETER})

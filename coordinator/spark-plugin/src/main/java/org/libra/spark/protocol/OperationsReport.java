@@ -5,7 +5,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The resource usage and lock waits of this server's Spark Connect operations.
+ * Reports the resources used by this server's Spark Connect operations, and what each operation is
+ * waiting for.
  *
  * @param nextCursor the coordinator sends this with its next poll, to get only newer changes
  * @param operations the operations by id
@@ -16,10 +17,10 @@ public record OperationsReport(
    * The totals of one operation.
    *
    * @param tasks the number of ended tasks, including the failed ones
-   * @param coreWaitMs how long all its tasks have waited for cores
-   * @param preemptedCoreMs the core time of killed tasks, which is not part of {@code coreMs}
-   * @param coreWait null unless all its tasks wait for cores
-   * @param lockWait null if the operation does not wait for a lock
+   * @param coreWaitMs how long the operation has waited for cores with no task running
+   * @param preemptedCoreMs the core time of preempted tasks, which is not part of {@code coreMs}
+   * @param coreWait null unless the operation is waiting for cores with no task running
+   * @param lockWait null if the operation is not waiting for a lock
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
    */
@@ -42,15 +43,15 @@ public record OperationsReport(
       List<GrantMessages.Grant> missingRights) {}
 
   /**
-   * A wait for a core.
+   * Explains why an operation is waiting for cores.
    *
    * @param holders the ids of the operations that hold the most cores
-   * @param sparedWork the kinds of work that preemption would have to kill, but must not
+   * @param sparedWork the kinds of work that occupy the needed cores but are exempt from preemption
    */
   public record CoreWait(List<String> holders, List<String> sparedWork) {}
 
   /**
-   * A wait for the lock of a table.
+   * The table lock that an operation is waiting for.
    *
    * @param blockingOperations the ids of the operations that must end first
    */

@@ -3,7 +3,7 @@ package org.libra.spark.protocol;
 import java.util.List;
 
 /**
- * The pools and rights that a coordinator pushes to this server.
+ * The scheduler pools and access rights that a coordinator pushes to this server.
  *
  * @param revision identifies the last change, as {@code TIME-INDEX}: its time and its Raft log
  *     index
@@ -14,8 +14,9 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
    *
    * @param minShare the guaranteed number of cores
    * @param schedulingMode {@code FAIR} or {@code FIFO}
-   * @param reservedCores the cores that no other pool takes
-   * @param preemptAfterMs how long the pool waits before tasks are killed for it; null for never
+   * @param reservedCores the number of cores that other pools may not use
+   * @param preemptAfterMs how long the pool waits for cores before it preempts other pools' tasks;
+   *     null for never
    */
   public record Pool(
       String name,
@@ -35,6 +36,6 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
     public static final Rights OFF = new Rights("OFF", List.of(), List.of());
   }
 
-  /** A user, with the groups and the role of their last login. */
+  /** A user, with the groups and role that they had at their last login. */
   public record User(String name, List<String> groups, boolean isAdmin) {}
 }

@@ -6,8 +6,8 @@ import java.util.List;
 /**
  * The plans of an operation, and the stages that compute them.
  *
- * @param plans the operators of each plan; empty if Spark has forgotten the plans
- * @param coreWaitMs how long all tasks of the operation have waited for cores
+ * @param plans the operators of each plan; empty if Spark no longer retains the plans
+ * @param coreWaitMs how long the operation has waited for cores with no task running
  */
 public record ProfileReport(List<List<Operator>> plans, List<Stage> stages, long coreWaitMs) {
   /**
@@ -28,7 +28,7 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages, long
   /**
    * A stage of a Spark job.
    *
-   * @param waitMs how long the stage had no core
+   * @param waitMs how long the stage has waited for cores with no task running
    * @param timeMs how long the stage has run
    * @param longestTask null until a task has started
    * @param medianTask the task with the median duration; null until a task has started

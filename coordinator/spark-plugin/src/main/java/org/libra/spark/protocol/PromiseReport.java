@@ -1,10 +1,11 @@
 package org.libra.spark.protocol;
 
 /**
- * Says whether one of Libra's guarantees ("promises") holds with this server's configuration.
+ * Says whether a guarantee made by Libra holds with this server's configuration. The protocol calls
+ * such a guarantee a "promise".
  *
  * @param state {@code holds}, {@code limited} or {@code off}
- * @param reason where the promise does not hold, and why
- * @param cure what an operator can do about it
+ * @param reason in which cases the guarantee does not hold, and why
+ * @param cure what an operator can do to restore the guarantee
  */
 public record PromiseReport(String promise, String state, String reason, String cure) {}

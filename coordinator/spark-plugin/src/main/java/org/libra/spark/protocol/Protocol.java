@@ -10,7 +10,7 @@ public final class Protocol {
   /** The protocol version. Increase it only for an incompatible change. */
   public static final int VERSION = 1;
 
-  /** The optional calls that this plug-in answers. */
+  /** The optional protocol features that this plug-in supports. */
   public static final List<String> FEATURES =
       List.of(
           "catalog-object",
@@ -89,19 +89,18 @@ public final class Protocol {
    */
   public static final String LOCK_EXCHANGE_KEY = "libra.locks";
 
-  /** Reading this key returns a list of {@link PromiseReport}. */
+  /** Reading this key returns a {@link PromiseReport} for each of Libra's guarantees. */
   public static final String PROMISES_KEY = "libra.promises";
 
   /**
-   * The prefix of the config key that marks a write as cancelled and returns its {@link
-   * CancelledWriteStatus}, or null if that is unknown. {@code SESSION/OPERATION} follows the
-   * prefix.
+   * A config key prefix, followed by {@code SESSION/OPERATION}. Reading the key marks that write as
+   * cancelled. It returns the {@link CancelledWriteStatus}, or null if the status is unknown.
    */
   public static final String CANCELLED_WRITE_STATUS_KEY_PREFIX = "libra.stopped-write/";
 
   /**
-   * The gRPC header that says where a statement takes its locks: {@code registry:ID} or {@code
-   * files:ID}.
+   * The gRPC header that says where a statement's table locks are stored: {@code registry:ID} or
+   * {@code files:ID}.
    */
   public static final String LOCK_STORAGE_HEADER = "libra-locks";
 

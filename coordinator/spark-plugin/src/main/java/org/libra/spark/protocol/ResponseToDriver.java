@@ -2,9 +2,9 @@ package org.libra.spark.protocol;
 
 import java.util.List;
 
-/** The part that all answers of a coordinator to a driver have in common. */
+/** The fields common to all responses from a coordinator to a driver. */
 public interface ResponseToDriver {
-  /** Returns false if the driver must end. */
+  /** Returns false if the driver must exit. */
   boolean mayContinue();
 
   /** Returns the REST addresses of all coordinators. The driver should try them in this order. */

@@ -35,8 +35,8 @@ public final class SessionMessages {
    * Asks what has changed in a session.
    *
    * @param lastKnownChange the sequence number of the latest change that the coordinator has
-   * @param movingToOtherServer true when a move to another server starts, false when it has failed,
-   *     and null for an ordinary poll
+   * @param movingToOtherServer true when a move to another server starts, false when the move has
+   *     failed, and null for an ordinary poll
    */
   public record ChangesRequest(
       String user,

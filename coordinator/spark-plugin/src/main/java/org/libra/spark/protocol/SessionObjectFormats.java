@@ -56,9 +56,9 @@ public final class SessionObjectFormats {
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}
 
   /**
-   * A summary of a view or function. After a restore on another server, it shows whether the
-   * restored object equals the original. For a function, only {@code className} is set. For a view,
-   * all other fields are set.
+   * A summary of a view or function. After a restore on another server, the summary is used to
+   * check that the restored object equals the original. For a function, only {@code className} is
+   * set. For a view, all other fields are set.
    *
    * @param sparkVersion the version of Spark that resolved the view
    * @param planHash a hash of the resolved plan

@@ -19,8 +19,8 @@ import org.libra.spark.protocol.GrantMessages;
 import scala.Option;
 
 /**
- * Says whether the table, schema or catalog in a grant exists, and who owns it. Libra must ask
- * Spark for this, because Libra stores only the grants.
+ * Says whether the table, schema or catalog in a grant exists, and who owns it. Libra stores only
+ * the grants, so it must ask Spark.
  *
  * @param exists false only if the catalog says that there is no such object
  * @param owners the creators of the object and of its schema. Each is given as an {@code OWN} grant
@@ -62,18 +62,15 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   }
 
   /**
-   * Returns whether the object of a grant exists, and who owns it. Coordinators ask before they
-   * apply a grant from the REST API or the CLI.
+   * Returns whether the object of a grant exists, and who owns it. Coordinators call this before
+   * they apply a grant from the REST API or the CLI.
    */
   public static GrantMessages.ObjectInfo lookUpObjectOf(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();
     return session.withActive(() -> lookUp(Securable.of(grant), session)).toMessage();
   }
 
-  /**
-   * Returns the user who has created a table or view; null or empty if the catalog does not know
-   * that.
-   */
+  /** Returns the creator of a table or view; null or empty if the catalog does not record one. */
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {

@@ -23,8 +23,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class CheckProcedureRights extends Rule<LogicalPlan> {
   /**
-   * The Iceberg procedures that the owner of a table may call. Each affects only the table that its
-   * first argument names.
+   * The Iceberg procedures that the owner of a table may call. Each affects only the table passed
+   * as its first argument.
    */
   private static final Set<String> OWNER_PROCEDURES =
       Set.of(
@@ -68,7 +68,7 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
     return plan;
   }
 
-  /** Adds the rights for the calls in a plan that is not analyzed yet. */
+  /** Adds the rights required by the CALL statements in an unanalyzed plan to {@code needs}. */
   public static void addRightsForProcedureCalls(
       LogicalPlan plan, RequiredRights needs, SparkSession session) {
     plan.foreach(

@@ -40,8 +40,8 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class CheckTableFormatRights extends Rule<LogicalPlan> {
   /**
-   * This setting lets a Delta table redirect to any other table, which bypasses that table's
-   * rights. So a user needs the CODE right while it is on.
+   * While this setting is on, the user needs the CODE right. It lets a Delta table redirect to any
+   * other table, without a rights check on the target.
    */
   private static final String REDIRECTS = "spark.databricks.delta.enableTableRedirectFeature";
 
@@ -101,9 +101,9 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns whether a node of a subquery runs a script, or is unresolved and so could read an
-   * unchecked table. Unresolved Filter and Project nodes are allowed: they name no table, and Delta
-   * builds them for its write option {@code replaceUsing}.
+   * Returns whether a subquery node runs a script or is unresolved. An unresolved node could read
+   * an unchecked table. Unresolved Filter and Project nodes are allowed: they name no table, and
+   * Delta builds them for its write option {@code replaceUsing}.
    */
   private static boolean isUncheckedNode(LogicalPlan node) {
     return node instanceof ScriptTransformation

@@ -6,8 +6,9 @@ import java.util.Set;
 import org.libra.spark.grants.Right;
 
 /**
- * The right that each command of Spark, Delta and Iceberg needs on its target. Only administrators
- * may run a command that is not listed here. A test compares the lists with their jars.
+ * Maps each Spark, Delta and Iceberg command to the right required on its target. Only
+ * administrators may run a command that is not listed here. A test compares the lists with the
+ * commands in those projects' jars.
  */
 final class CommandRights {
   /**
@@ -288,7 +289,7 @@ final class CommandRights {
     return FREE.contains(command);
   }
 
-  /** Returns the right that the command needs; null if it needs none, or is not known. */
+  /** Returns the right that the command needs; null if the command needs none or is unknown. */
   static Right of(String command) {
     for (Map<Right, Set<String>> commands : List.of(BY_RIGHT, OF_DELTA, OF_ICEBERG)) {
       for (Map.Entry<Right, Set<String>> entry : commands.entrySet()) {

@@ -28,7 +28,7 @@ import org.libra.spark.grants.Right;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** Filters lists of tables and views, so that users see only those that they may read or change. */
+/** Filters SHOW TABLES and SHOW VIEWS, so that users see only what they may read or change. */
 public final class FilterTableLists extends Rule<LogicalPlan> {
   private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
 
@@ -65,8 +65,8 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns a copy of the resolved schema whose catalog is a proxy. The proxy lists only the tables
-   * that the caller may see.
+   * Returns a copy of the resolved schema, with its catalog wrapped in a proxy. The proxy lists
+   * only the tables that the caller may see.
    */
   private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();

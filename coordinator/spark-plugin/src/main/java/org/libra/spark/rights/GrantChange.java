@@ -19,7 +19,7 @@ import org.libra.spark.protocol.GrantMessages;
 final class GrantChange implements ExternalCommandRunner {
 
   /**
-   * A user or group that the statement names.
+   * A user or group listed in the statement.
    *
    * @param isUser whether the keyword USER precedes the name. If not, the name may also mean a
    *     group

@@ -14,8 +14,8 @@ import org.libra.spark.protocol.GrantMessages;
 /**
  * A GRANT or REVOKE that waits until Libra has committed it.
  *
- * <p>Spark cannot call Libra. So Libra's leader polls each server for requests, commits them, and
- * answers. The leader can die before it answers, so an unanswered request is handed out again.
+ * <p>Spark cannot call Libra. So the lead coordinator polls each server for requests, commits them,
+ * and answers. The leader can die before it answers, so an unanswered request is handed out again.
  * Committing a request twice does no harm.
  */
 public final class GrantRequest {
@@ -34,7 +34,7 @@ public final class GrantRequest {
   /** The SQLSTATE of a REVOKE that would have no effect. */
   private static final String INVALID_GRANT_OPERATION = "0LP01";
 
-  /** The unanswered requests by id, oldest first. The lock of this class protects them. */
+  /** The unanswered requests by id, oldest first. Guarded by {@code GrantRequest.class}. */
   private static final Map<String, GrantRequest> OPEN = new LinkedHashMap<>();
 
   private final GrantMessages.Request message;
@@ -99,7 +99,7 @@ public final class GrantRequest {
     return Optional.empty();
   }
 
-  /** Passes Libra's answer to the statement that waits for it, if there still is one. */
+  /** Passes Libra's answer to the statement that sent the request, if it is still waiting. */
   public static synchronized void deliverAnswer(GrantMessages.Answer answer) {
     GrantRequest request = OPEN.get(answer.id());
     if (request != null) {

@@ -31,7 +31,8 @@ import scala.collection.immutable.Map$;
  * Adds the following statements to Spark SQL. SHOW GRANTS returns the columns that dbt expects.
  *
  * <pre>
- * GRANT right [, …] [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object] TO [GROUP | USER] name [, …]
+ * GRANT right [, …] [ON [CATALOG | SCHEMA | TABLE | VIEW | PATH] object]
+ *     TO [GROUP | USER] name [, …]
  * REVOKE right [, …] [ON …] FROM [GROUP | USER] name [, …]
  * SHOW GRANTS [ON …]
  * </pre>
@@ -204,8 +205,8 @@ public final class GrantStatements {
       needs.addOwnership(object, caller);
       seesAll = needs.missing().isEmpty();
     }
-    // Show the object's owner to every user. The owner is no secret, because permission errors name
-    // the owner too.
+    // Show the object's owner to every user. This is no secret, because the owner also appears in
+    // permission errors.
     Set<Grants.Grant> shown =
         new LinkedHashSet<>(
             object == null ? List.of() : CatalogLookupResult.lookUp(object, session).owners());

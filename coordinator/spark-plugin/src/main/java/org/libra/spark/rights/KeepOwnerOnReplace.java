@@ -33,11 +33,11 @@ import scala.collection.immutable.Map$;
 /**
  * Preserves the owner of a table or view when another user replaces it.
  *
- * <p>Plain Spark makes the replacing user the owner, so an administrator's nightly job would lock
- * the original owner out.
+ * <p>Plain Spark makes whoever replaces it the new owner, so an administrator's nightly job would
+ * lock the original owner out.
  *
- * <p>A view runs with its owner's rights. So a user who replaces it or changes what it reads
- * becomes its owner, unless that user is an administrator.
+ * <p>A view runs with its owner's rights. So if a non-administrator replaces or redefines a view,
+ * that user does become the new owner.
  */
 public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
   private final SparkSession session;
@@ -79,7 +79,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     return Grants.current().requiresRightsCheck(Caller.current()) && !Caller.current().isAdmin();
   }
 
-  /** Returns the stored view whose meaning an ALTER VIEW changes; null if there is none. */
+  /** Returns the persistent view redefined by this ALTER VIEW; null for any other plan. */
   private TableIdentifier redefinedView(LogicalPlan plan) {
     TableIdentifier view = null;
     if (plan instanceof AlterViewAsCommand alter) {
@@ -94,7 +94,10 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     return view == null || session.sessionState().catalog().isTempView(view) ? null : view;
   }
 
-  /** Spark keeps the current schema and the settings of a view in its properties. */
+  /**
+   * Returns whether any key is a {@code view.*} property. Spark uses these properties to store the
+   * current schema and the settings for the view's query.
+   */
   private static boolean hasViewProperty(scala.collection.Iterable<String> keys) {
     return keys.exists(key -> key.startsWith(CatalogTable.VIEW_PREFIX()));
   }
@@ -108,7 +111,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     }
     ExternalCommandRunner runner =
         (name, options) -> {
-          // The owner changes first, so the new text never runs with the old owner's rights.
+          // Change the owner first, so that the new query never runs with the old owner's rights.
           setOwner(view, caller);
           boolean isAltered = false;
           try {

@@ -20,7 +20,7 @@ import scala.collection.immutable.Map;
 
 /** Records the user's name in Delta and Iceberg commits, and as the owner of Iceberg views. */
 public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
-  /** The setting with the name of a batch's user. */
+  /** The config key that holds the name of the user who submitted the batch job. */
   public static final String BATCH_USER_KEY = "spark.libra.user";
 
   /** The property whose value Iceberg stores as the owner in a Hive metastore. */

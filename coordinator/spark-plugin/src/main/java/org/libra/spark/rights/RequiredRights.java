@@ -90,11 +90,11 @@ public final class RequiredRights {
 
   private static final Set<String> PATHS = Set.of("location", "path");
 
-  /** The settings of a data source that say where its data is. */
+  /** Matches the data source options that specify a data location. */
   private static final Pattern SOURCE_OPTIONS =
       Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
 
-  /** The properties of a table or schema that say where its files are. */
+  /** Matches the table and schema properties that specify a file location. */
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
 
@@ -147,9 +147,7 @@ public final class RequiredRights {
     return !reads.isEmpty() || !writes.isEmpty();
   }
 
-  /**
-   * Returns the names of the tables and views that the plan reads, those inside of views included.
-   */
+  /** Returns the names of the tables and views that the plan reads, directly or through views. */
   public Set<String> tablesRead() {
     return names(reads);
   }
@@ -167,7 +165,7 @@ public final class RequiredRights {
     return names;
   }
 
-  /** Returns whether the plan contains code of a user. */
+  /** Returns whether the plan contains user code. */
   boolean runsCode() {
     return needs.stream().anyMatch(need -> need.right() == Right.CODE);
   }
@@ -261,8 +259,8 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for reading a view. The query of a stored view is checked against the view's
-   * owner, and that of a temporary view against the caller.
+   * Adds the rights for reading a view. A persistent view's query needs the rights of the view's
+   * owner. A temporary view's query needs those of the caller.
    */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
@@ -290,7 +288,8 @@ public final class RequiredRights {
   }
 
   private void addCode(Object node, Caller caller) {
-    // Iceberg's own functions are not user code. Views from create_changelog_view contain one.
+    // Iceberg's own functions are not user code. They appear in views created by the
+    // create_changelog_view procedure.
     boolean isIcebergObject =
         node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
     if (!isIcebergObject
@@ -355,7 +354,7 @@ public final class RequiredRights {
    * The right that a command needs on its target.
    *
    * @param right the right that is needed if the target exists; null if none is needed
-   * @param creates whether the command creates a target that does not exist
+   * @param creates whether the command creates the target if it is missing
    */
   private record Demand(Right right, boolean creates) {
     static final Demand NONE = new Demand(null, false);
@@ -406,8 +405,7 @@ public final class RequiredRights {
   }
 
   /**
-   * Adds the rights for those Delta commands where the generic scan of a command's fields is not
-   * enough.
+   * Adds the rights for Delta commands that need more than the generic scan of their fields.
    *
    * @return true if all rights were added; false if the fields must still be scanned
    */
@@ -418,8 +416,8 @@ public final class RequiredRights {
         return false;
       }
       case "VacuumTableCommand" -> {
-        // VACUUM USING INVENTORY reads a table or query that Delta resolves only at run time. Its
-        // rights cannot be checked here, so require CODE.
+        // VACUUM USING INVENTORY reads a table or query that Delta resolves only at run time. That
+        // read cannot be checked here, so require CODE.
         if (TableFormats.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
             || TableFormats.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
           need(Right.CODE, Securable.ALL_CODE, caller);
@@ -648,7 +646,7 @@ public final class RequiredRights {
     }
   }
 
-  /** Adds the rights for a table or view that is given by its full name, and may not exist. */
+  /** Adds the rights for the table or view with this full name. The object need not exist. */
   private void named(List<String> name, Demand demand, Caller caller) {
     String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
     CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
@@ -663,7 +661,7 @@ public final class RequiredRights {
     }
   }
 
-  /** Adds the rights for a table or view of this catalog, which may not exist. */
+  /** Adds the rights for a table or view in this catalog. The object need not exist. */
   private void named(CatalogPlugin catalog, Identifier identifier, Demand demand, Caller caller) {
     String folder = TableObjects.folder(catalog, identifier);
     if (folder != null) {
@@ -692,12 +690,11 @@ public final class RequiredRights {
 
   private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
     SessionCatalog catalog = catalog();
-    // Check whether the name means a temporary view. It never does in a CREATE command, because
-    // Spark ignores temporary views there.
+    // In a CREATE command, the name never refers to a temporary view: Spark ignores them there.
     boolean isTemporary =
         !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
-    // Two kinds of names need no right: a temporary view, and the new name in a RENAME, because the
-    // renamed table stays in its schema.
+    // A temporary view needs no right. Neither does the new name in a RENAME, because the table
+    // stays in its schema.
     if (field.equals("newName") || isTemporary) {
       return;
     }
@@ -825,8 +822,8 @@ public final class RequiredRights {
         && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);
     } else if (!relation.isStreaming()) {
-      // Streaming reads are skipped, because a micro-batch may lack the name of its table. Their
-      // rights were checked when the stream started.
+      // Check only batch reads, because a micro-batch may lack the name of its table. The rights
+      // for a stream were checked when it started.
       for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) {
         table(Securable.path(folder.toString()), right, caller);
       }

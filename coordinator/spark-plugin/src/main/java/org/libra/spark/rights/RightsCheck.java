@@ -105,7 +105,10 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     };
   }
 
-  /** Records the tables for the history, and refuses the user's own plan if rights are missing. */
+  /**
+   * Records the tables for the query history, and then checks the rights with {@link
+   * #refuseOwnPlan}.
+   */
   static void recordAndCheck(RequiredRights needs, Grants grants) {
     if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
       OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
@@ -134,15 +137,15 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Refuses the user's own plan if rights are missing. It does nothing for the internal plans that
-   * Spark builds for views, commands, table formats and cache refreshes, because the user's
-   * statement is checked as a whole.
+   * Calls {@link #refuse} if rights are missing, unless the plan is internal. Spark builds internal
+   * plans for views, commands, table formats and cache refreshes. They are exempt because the
+   * user's statement is checked as a whole.
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
         && !CallStack.isInDeltaOrIceberg()
-        // Check a TIMESTAMP AS OF subquery even inside a view or command. Spark replaces it with
-        // its result, so the check of the whole statement does not see it.
+        // Check a TIMESTAMP AS OF subquery even inside a view or command. Spark replaces the
+        // subquery with its result, so the check of the whole statement does not see it.
         && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravelSubquery())
         && !RefreshStaleCacheEntries.isRebuilding()) {
       refuse(missing, grants, caller);
@@ -175,7 +178,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
 
   /**
    * Checks the rights for actions that Spark's analyzer never sees, such as uploading a jar. If a
-   * right is missing and enforced, this ends the call and returns true.
+   * right is missing and enforcement is on, this fails the gRPC call and returns true.
    */
   public static boolean failCallIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
     Grants grants = Grants.current();
@@ -223,8 +226,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
       return Optional.of(new RequiredRight(caller, Right.CODE, Securable.ALL_CODE));
     }
     if (name.startsWith("forward_to_fs") && name.getNameCount() > 1) {
-      // Spark copies an upload named forward_to_fs/PATH to /PATH, so the caller needs the PATH
-      // right there.
+      // Spark copies an upload named forward_to_fs/a/b to /a/b, so the caller needs the PATH right
+      // on the destination.
       Path target = Path.of("/").resolve(name.subpath(1, name.getNameCount()));
       return Optional.of(new RequiredRight(caller, Right.PATH, Securable.path(target.toString())));
     }

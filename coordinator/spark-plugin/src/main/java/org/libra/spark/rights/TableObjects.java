@@ -57,7 +57,10 @@ final class TableObjects {
     return isPart ? new Securable(Securable.Kind.TABLE, parent, object.owner()) : object;
   }
 
-  /** Returns the folder that a name stands for; null if it is an ordinary name. */
+  /**
+   * Returns the folder of a path identifier, such as {@code delta.`/folder`}; null for a catalog
+   * table name.
+   */
   static String folder(CatalogPlugin catalog, Identifier name) {
     if (TableFormats.isIcebergObject(catalog)) {
       return TableFormats.icebergFolder(name);
@@ -91,8 +94,8 @@ final class TableObjects {
   }
 
   /**
-   * Returns the user whose rights apply to a view's query. Null or empty means that the rights of
-   * the user who reads the view apply.
+   * Returns the user whose rights apply to a view's query. If the result is null or empty, the
+   * reader's rights apply.
    */
   static String userOfView(CatalogTable view) {
     // Trust the owner of an Iceberg view only if the owner property and the metastore agree. Users
@@ -116,8 +119,8 @@ final class TableObjects {
   }
 
   /**
-   * Returns the table that has this folder; null if none is found. A metastore cannot search by
-   * folder, so this finds only tables at their default place.
+   * Returns the table stored in this folder; null if none is found. A metastore cannot search by
+   * folder, so this finds only tables at their default location.
    */
   static CatalogTable inFolder(String folder, SessionCatalog catalog) {
     try {

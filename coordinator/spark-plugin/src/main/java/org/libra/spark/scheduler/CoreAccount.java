@@ -4,11 +4,15 @@ import java.util.Comparator;
 import java.util.List;
 
 /**
- * The cores of one pool: how many it uses, and how many are kept free for it. A core is the room
- * for one task. This class has the arithmetic, and knows nothing of Spark.
+ * Counts how many cores one pool uses, and how many are kept free for it. Here, a "core" is one
+ * task slot. A pool's "reserve" is the cores set aside for its recently started ("young")
+ * statements. This class only does the arithmetic, and does not depend on Spark.
  */
 final class CoreAccount {
-  /** Spark's {@code FairSchedulingAlgorithm}, but between equals the weight decides first. */
+  /**
+   * Decides which pool gets the next core. The order is that of Spark's {@code
+   * FairSchedulingAlgorithm}, except that the higher weight wins a tie.
+   */
   private static final Comparator<CoreAccount> NEXT_CORE =
       Comparator.<CoreAccount, Boolean>comparing(it -> it.share >= it.minShare)
           .thenComparingDouble(
@@ -18,25 +22,28 @@ final class CoreAccount {
   private final int weight;
   private final int minShare;
 
-  /** The pool's {@code reservedCores}. */
+  /** The value of the pool's {@code reservedCores} setting. */
   int configuredReserve;
 
-  /** The reserve on this server, which is smaller if the server is small. */
+  /** The number of cores actually reserved. On a small server, it can be lower than configured. */
   int reserve;
 
   int runningTasks;
   int waitingTasks;
 
-  /** The running tasks of young statements. Only these use up the reserve. */
+  /**
+   * The number of running tasks of recently started statements. Only these tasks count against the
+   * reserved cores.
+   */
   int youngTasks;
 
-  /** The cores that the pool would have if all were handed out anew. */
+  /** The pool's fair share: how many cores it would get if all cores were reassigned now. */
   int share;
 
-  /** The cores that preemption has won for the pool. It keeps them between its stages. */
+  /** The number of cores claimed by preemption. The pool keeps them between stages. */
   int held;
 
-  /** No core is kept for the pool beyond this number of running tasks. */
+  /** Once the pool runs this many tasks, its reserved cores are no longer kept free. */
   private int reserveLimit = Integer.MAX_VALUE;
 
   CoreAccount(int weight, int minShare) {
@@ -44,7 +51,7 @@ final class CoreAccount {
     this.minShare = minShare;
   }
 
-  /** Sets the reserve and the share of each pool. The first one wins between equal pools. */
+  /** Computes each pool's reserved cores and fair share. Ties go to the pool listed first. */
   static void divide(int cores, List<CoreAccount> pools) {
     shrinkReserves(cores / 2, pools);
     int left = cores;
@@ -60,7 +67,8 @@ final class CoreAccount {
     for (CoreAccount pool : pools) {
       pool.held = Math.min(pool.held, pool.share);
       boolean othersWait = waitingPools > (pool.waitingTasks > 0 ? 1 : 0);
-      // Otherwise long statements in a pool with a reserve could push all other pools out.
+      // Set a limit while other pools are waiting. Without it, a pool with long-running statements
+      // could keep gaining cores through its reservation, and starve the others.
       pool.reserveLimit =
           othersWait
               ? Math.max(pool.share, Math.min(2 * pool.reserve, cores - 1))
@@ -68,7 +76,10 @@ final class CoreAccount {
     }
   }
 
-  /** Shrinks the reserves in proportion, by the largest remainder method. */
+  /**
+   * Scales the pools' reserved cores down to a total of at most {@code max}. Rounds by the largest
+   * remainder method.
+   */
   private static void shrinkReserves(int max, List<CoreAccount> pools) {
     long total = Math.max(1, pools.stream().mapToLong(it -> it.configuredReserve).sum());
     long granted = Math.min(max, total);
@@ -84,7 +95,11 @@ final class CoreAccount {
     return Math.max(held, runningTasks + waitingTasks + Math.max(0, reserve - youngTasks));
   }
 
-  /** Returns the cores that preemption fetches: of its share, the minShare or at least half. */
+  /**
+   * Returns how many cores preemption should secure for this pool: the largest of its minShare, its
+   * reserved cores and half its fair share. The result is capped at the fair share and at the
+   * number of tasks.
+   */
   int owed() {
     int usable = Math.min(share, runningTasks + waitingTasks);
     return Math.min(usable, Math.max(Math.max(minShare, reserve), (share + 1) / 2));
@@ -95,17 +110,17 @@ final class CoreAccount {
     return Math.max(unusedReserve(0, false), held - runningTasks);
   }
 
-  /** Returns what is left of the reserve after some more tasks have started. */
+  /** Returns how many reserved cores would remain unused if {@code tasks} more tasks started. */
   private int unusedReserve(int tasks, boolean areYoung) {
     int unused = reserve - youngTasks - (areYoung ? tasks : 0);
     return Math.max(0, Math.min(unused, reserveLimit - runningTasks - tasks));
   }
 
   /**
-   * Returns whether tasks of this pool may start now. Reserves come first, then the cores that
-   * preemption has won, then all others.
+   * Returns whether tasks of this pool may start now. Free cores go first to reservations, then to
+   * pools that claimed cores by preemption, and then to any other task.
    *
-   * @param pools all pools, with this one
+   * @param pools all pools, including this one
    */
   boolean mayStart(int tasks, boolean areYoung, int freeCores, List<CoreAccount> pools) {
     int needed = tasks;

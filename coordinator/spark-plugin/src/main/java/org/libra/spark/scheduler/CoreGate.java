@@ -17,12 +17,13 @@ import scala.collection.mutable.ArrayBuffer;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Keeps tasks off the cores that are kept free for other pools. The lock of Spark's scheduler
- * protects all state.
+ * Prevents tasks from starting on cores that are set aside for other pools. All state is guarded by
+ * the lock on Spark's task scheduler.
  *
- * <p>Spark hands out cores in rounds. It asks the pools for their stages once, and then lets each
- * stage take all it can. So the pools leave out the stages that must wait. And after each start of
- * a task they hide the tasks that must wait from now on, until the next round.
+ * <p>Spark assigns cores in scheduling rounds. In each round, it asks every pool once for a list of
+ * stages, and lets each stage take as many cores as possible. So a pool omits the stages that must
+ * wait. If a stage reaches its limit during a round, its pending tasks are hidden from Spark until
+ * the next round.
  */
 final class CoreGate {
   private final Pool root;
@@ -32,14 +33,19 @@ final class CoreGate {
   private int cores;
   private int runningTasks;
 
-  /** Without reserves and preemption, the pools behave like Spark's own. */
+  /**
+   * Whether any pool uses reserved cores or preemption. If not, all pools behave as in plain Spark.
+   */
   private boolean keepsCores;
 
   CoreGate(Pool root) {
     this.root = root;
   }
 
-  /** Creates missing pools, and updates the others. A pool that is not named keeps its weight. */
+  /**
+   * Creates missing pools, and updates the others. A pool that is absent from {@code wanted} keeps
+   * its weight, but loses its reserved cores and preemption.
+   */
   void update(List<PoolsAndRightsUpdate.Pool> wanted, boolean hasReserves) {
     for (GatedPool pool : pools.values()) {
       pool.account.configuredReserve = 0;
@@ -62,7 +68,10 @@ final class CoreGate {
             .anyMatch(it -> it.account.configuredReserve > 0 || it.preemptAfterMs != null);
   }
 
-  /** Spark cannot change the weight of a pool, so a new pool takes over the stages. */
+  /**
+   * Adds a pool, replacing any pool of the same name and taking over its stages. Replacement is
+   * necessary because the weight of a Spark pool is immutable.
+   */
   private void replace(GatedPool pool) {
     Schedulable old = root.schedulableNameToSchedulable().get(pool.name());
     if (old != null) {
@@ -94,7 +103,7 @@ final class CoreGate {
     return accounts.stream().mapToInt(CoreAccount::kept).sum();
   }
 
-  /** Divides the cores anew. Call this only between two rounds. */
+  /** Recomputes each pool's share of the cores. Call this only between scheduling rounds. */
   void divide(int presentCores) {
     showHiddenTasks();
     cores = presentCores;
@@ -119,7 +128,8 @@ final class CoreGate {
 
   /** Returns whether a core is free for the stage's next task. */
   boolean hasCoreFor(TaskSetManager stage) {
-    // The tasks of a barrier stage start together. It may wait long, so its age does not count.
+    // A barrier stage needs cores for all its tasks at once. That can take a long time, so the
+    // stage may use reserved cores no matter how old its statement is.
     int tasks = stage.isBarrier() ? stage.numTasks() : 1;
     boolean isYoung = stage.isBarrier() || Stages.isYoung(stage);
     return stage.parent() instanceof GatedPool pool
@@ -132,14 +142,14 @@ final class CoreGate {
     hidden.clear();
   }
 
-  /** A pool of Libra in Spark's scheduler. */
+  /** A Spark scheduler pool that leaves cores free if they are set aside for other pools. */
   final class GatedPool extends Pool {
     final CoreAccount account;
 
-    /** How long the pool waits before tasks are killed for it; null for never. */
+    /** How long this pool waits for cores before it preempts other pools' tasks; null for never. */
     Long preemptAfterMs;
 
-    /** The {@link System#nanoTime} at which its last task has ended. */
+    /** The {@link System#nanoTime} at which a task of this pool last ended. */
     long lastTaskEnd = System.nanoTime();
 
     private GatedPool(PoolsAndRightsUpdate.Pool settings) {
@@ -157,7 +167,7 @@ final class CoreGate {
           && schedulingMode().toString().equals(settings.schedulingMode());
     }
 
-    /** Spark calls this at the start of each round. */
+    /** Spark calls this at the start of each scheduling round. */
     @Override
     public ArrayBuffer<TaskSetManager> getSortedTaskSetQueue() {
       showHiddenTasks();
@@ -175,7 +185,8 @@ final class CoreGate {
           if (account.kept() > 0
               && freeCores() <= keptCores()
               && cores - freeCores() > account.runningTasks) {
-            // Other pools hold the other cores, so waiting for one near the data would be in vain.
+            // Do not wait for data locality. Only cores that were set aside are free, and other
+            // pools are busy, so a core closer to the data is unlikely to become available.
             Arrays.fill(stage.localityWaits(), 0);
           }
         }

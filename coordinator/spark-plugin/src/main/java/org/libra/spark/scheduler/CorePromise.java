@@ -7,14 +7,17 @@ import org.apache.spark.scheduler.SchedulingMode;
 import org.libra.spark.compat.HiddenTasks;
 import org.libra.spark.protocol.PromiseReport;
 
-/** Finds out what limits reserves and preemption on this server. */
+/** Checks whether core reservation and preemption can work fully on this server. */
 final class CorePromise {
   private static final String PROMISE = "A short query does not wait for long ones";
   private static final String DOCUMENT = " (deploy/docs/reserves.md)";
 
   private CorePromise() {}
 
-  /** {@code configuredReserves} is the sum of {@code reservedCores} of all pools. */
+  /**
+   * Returns one report per problem, or a single report that there is none. {@code
+   * configuredReserves} is the sum of all pools' {@code reservedCores} settings.
+   */
   static List<PromiseReport> check(SparkContext context, CoreGate gate, int configuredReserves) {
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return List.of(

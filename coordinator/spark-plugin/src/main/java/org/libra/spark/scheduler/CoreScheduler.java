@@ -24,14 +24,14 @@ import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Puts Libra's pools into Spark's scheduler. Ten times a second it divides the cores among them,
- * preempts tasks, and records who waits.
+ * Puts Libra's pools into Spark's scheduler. Ten times a second this class divides the cores among
+ * the pools, preempts tasks, and records which operations are waiting.
  */
 public final class CoreScheduler {
   private static final Logger LOG = LoggerFactory.getLogger(CoreScheduler.class);
   private static final long INTERVAL_MS = 100;
 
-  /** A wait names at most this many operations that hold cores. */
+  /** The maximum number of running operations to report as blocking one that waits for cores. */
   private static final int MAX_HOLDERS = 20;
 
   private static final ThreadFactory THREADS =
@@ -64,12 +64,15 @@ public final class CoreScheduler {
     return current;
   }
 
-  /** Call this if the server has a single session, so that nobody else could use a reserve. */
+  /**
+   * Turns off core reservation. Call this on a single-session server, where no other session could
+   * use the reserved cores.
+   */
   public static void disableReserves() {
     hasReserves = false;
   }
 
-  /** Gives Spark's pools the settings that they have in Libra. */
+  /** Applies Libra's pool settings to Spark's scheduler. */
   public void updatePools(List<PoolsAndRightsUpdate.Pool> newPools) {
     synchronized (context.taskScheduler()) {
       pools = newPools;
@@ -80,7 +83,10 @@ public final class CoreScheduler {
     }
   }
 
-  /** Returns whether reserves and preemption work here; nothing if no pool has either. */
+  /**
+   * Reports whether core reservation and preemption work on this server. Returns an empty list if
+   * no pool uses either feature.
+   */
   public List<PromiseReport> promiseReports() {
     synchronized (context.taskScheduler()) {
       int reserved = hasReserves ? pools.stream().mapToInt(it -> it.reservedCores()).sum() : 0;
@@ -112,16 +118,18 @@ public final class CoreScheduler {
             stages.stream().anyMatch(it -> Stages.waitingTasks(it) > 0 && gate.hasCoreFor(it));
       }
       if (canStart) {
-        // Spark does not notice that a core is no longer kept for another pool.
+        // Trigger scheduling, because Spark does not notice when a reserved core becomes usable.
         context.schedulerBackend().reviveOffers();
       }
     } catch (RuntimeException | LinkageError | VirtualMachineError error) {
-      // An exception would end the timer for good.
+      // Only log the error. An uncaught exception would cancel all future runs of this check.
       LOG.warn("cannot divide the cores among the pools", error);
     }
   }
 
-  /** A barrier stage that needs the reserves of other pools would wait forever. */
+  /**
+   * Aborts a barrier stage that needs cores reserved for other pools, since it would wait forever.
+   */
   private void abortIfItNeedsReserves(TaskSetManager stage) {
     if (stage.isBarrier()
         && Stages.waitingTasks(stage) == stage.numTasks()
@@ -136,7 +144,10 @@ public final class CoreScheduler {
     }
   }
 
-  /** Who waits now is taken to have waited since the last check. On average that is right. */
+  /**
+   * Records which stages and operations are waiting for cores. Each is assumed to have waited since
+   * the last check, which is accurate on average.
+   */
   private void recordWaits(List<TaskSetManager> stages, Duration sinceLastCheck) {
     Map<String, Integer> running = OperationTracker.runningTasks(context);
     List<String> holders =

@@ -24,14 +24,15 @@ import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 
 /**
- * Finds the stages whose tasks may be killed: they can run twice without harm, and stop at once.
+ * Finds the stages whose tasks may be preempted. Such tasks are safe to rerun, and stop promptly
+ * when killed.
  *
- * <p>This rule changes no plan. Adaptive execution shows it the plan of each stage just before the
- * stage runs. Spark does not say which plan a stage has, so after one unsafe plan all stages of the
- * operation are spared.
+ * <p>This rule only inspects plans. Adaptive execution applies the rule to each stage's plan just
+ * before the stage runs. Spark does not link stages to plans, so one unsafe plan exempts ("spares")
+ * all stages of the operation from preemption.
  */
 public final class FindPreemptibleStages extends Rule<SparkPlan> {
-  /** The operators that are known to be safe. All others are spared. */
+  /** The physical operators that are known to be safe to preempt. */
   private static final Set<String> SAFE =
       Set.of(
           "AdaptiveSparkPlanExec",
@@ -62,7 +63,10 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
           "UnionExec",
           "WriteFilesExec");
 
-  /** These mostly stop at once. But one row can have very many matches, or take long in Python. */
+  /**
+   * Operators that are safe to preempt only if Spark's task reaper cannot kill the executor. They
+   * can be slow to stop, because one row can have many join matches or spend a long time in Python.
+   */
   private static final Set<String> SAFE_WITHOUT_REAPER =
       Set.of(
           "BroadcastHashJoinExec",
@@ -73,8 +77,10 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   private static final Map<String, Verdict> BY_OPERATION = BoundedMaps.withMaxSize(100_000);
 
   /**
-   * @param isCommand whether the last stage of a job may have effects, such as a write
-   * @param whySpared null if the operation has had only safe plans
+   * Whether an operation's tasks may be preempted.
+   *
+   * @param isCommand whether the last stage of a job may have side effects, such as a write
+   * @param whySpared why the operation must not be preempted; null if it may be
    */
   private record Verdict(boolean isCommand, String whySpared) {
     Verdict and(Verdict other) {
@@ -107,14 +113,14 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
         || node instanceof V2CommandExec;
   }
 
-  /** Returns null if the operator is safe. */
+  /** Returns why the operator is unsafe to preempt, or null if it is safe. */
   private String whyUnsafe(SparkPlan node) {
     if (node.expressions().exists(it -> it.exists(FindPreemptibleStages::isUserCode))
         && !Boolean.parseBoolean(session.conf().get(DriverContext.REPEAT_CODE_KEY, "false"))) {
       return "code of a user";
     }
     if (node instanceof ShuffleExchangeExec shuffle) {
-      // Spark sorts the rows before it deals them out.
+      // A round-robin shuffle sorts its rows first, and a sort does not stop promptly when killed.
       return shuffle.outputPartitioning() instanceof RoundRobinPartitioning ? "Repartition" : null;
     }
     String name = node.getClass().getSimpleName();
@@ -125,7 +131,7 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
                 || SAFE.contains(name)
                 || (SAFE_WITHOUT_REAPER.contains(name)
                     && !reaperEndsExecutors(session.sparkContext()));
-    // The node's own name can contain that of a table, which other users must not see.
+    // Report the class name. nodeName() can contain a table name, which other users must not see.
     return isSafe ? null : name.replaceFirst("Exec$", "");
   }
 
@@ -134,19 +140,22 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
         || SparkClasses.USER_CODE_NODES.contains(expression.getClass().getSimpleName());
   }
 
-  /** Returns whether an executor ends itself if a killed task does not stop in time. */
+  /**
+   * Returns whether Spark's task reaper shuts down an executor when a killed task does not stop in
+   * time.
+   */
   static boolean reaperEndsExecutors(SparkContext context) {
     return !context.isLocal()
         && context.conf().getBoolean("spark.task.reaper.enabled", false)
         && !context.conf().get("spark.task.reaper.killTimeout", "-1").startsWith("-");
   }
 
-  /** Spares all further tasks of an operation. */
+  /** Exempts an operation's tasks from preemption from now on. */
   static void spare(String operation, String why) {
     BY_OPERATION.merge(operation, new Verdict(false, why), Verdict::and);
   }
 
-  /** Says in a few words what keeps the stage's tasks from being killed; empty if nothing does. */
+  /** Returns a short reason why the stage must not be preempted; empty if it may be. */
   static Optional<String> whySpared(TaskSetManager stage) {
     Verdict verdict = BY_OPERATION.get(Stages.operationId(stage));
     if (stage.isBarrier()) {

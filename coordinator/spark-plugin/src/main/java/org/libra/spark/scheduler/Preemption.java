@@ -19,28 +19,40 @@ import org.libra.spark.usage.TaskUsage;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Takes cores back for a pool that has waited too long: it kills the youngest tasks of pools above
- * their share. Spark runs them again, and does not count that as a failure.
+ * Frees cores for a pool that has waited too long, by killing the newest tasks of pools that exceed
+ * their fair share. Spark reruns the killed tasks and does not count them as failed.
  */
 final class Preemption {
-  /** A pool keeps its cores this long after its last task, or each stage would need new kills. */
+  /**
+   * How long a pool keeps the cores gained by preemption after its last task ends. Without this
+   * delay, the pool would have to preempt again for each stage.
+   */
   private static final Duration HOLD = Duration.ofSeconds(2);
 
-  /** If another pool has had no core for this long, no idle core is held. */
+  /**
+   * Once any pool has waited this long without a core, pools give up the idle cores that they
+   * gained by preemption.
+   */
   private static final Duration MAX_STARVATION = Duration.ofSeconds(10);
 
-  /** If a killed task runs longer, its statement is spared from then on. */
+  /**
+   * How long a killed task may take to stop. If it takes longer, no more tasks of its statement are
+   * preempted.
+   */
   private static final Duration STOPS_WITHIN = Duration.ofSeconds(2);
 
-  /** A task is killed at most this often, so that each statement ends. */
+  /** The maximum number of times a task is preempted, so that every statement can finish. */
   private static final int MAX_KILLS = 3;
 
-  /** Methods that do not notice a kill. Aggregations and shuffles use them when memory is short. */
+  /**
+   * Matches the stack frames of Spark's sort and spill methods, which ignore kill requests.
+   * Aggregations and shuffles call these methods when memory is low.
+   */
   private static final Pattern SORTS =
       Pattern.compile(
           "[.](spill|mergeSpills|getSortedIterator|destructAndCreateExternalSorter)[(]");
 
-  /** A running task, and the {@link System#nanoTime} at which it was chosen. */
+  /** A task chosen for preemption, with the {@link System#nanoTime} of that choice. */
   record Victim(TaskSetManager stage, TaskInfo task, long chosenAt) {}
 
   private final SparkContext context;
@@ -48,7 +60,7 @@ final class Preemption {
   private final Map<String, Long> belowShareSince = new HashMap<>();
   private final Map<String, Long> withoutCoreSince = new HashMap<>();
 
-  /** The chosen tasks that still run, by id. */
+  /** The tasks that were chosen for preemption but are still running, by task id. */
   private final Map<Long, Victim> stopping = new ConcurrentHashMap<>();
 
   private final Set<String> whySpared = new TreeSet<>();
@@ -86,7 +98,7 @@ final class Preemption {
     return victims;
   }
 
-  /** Returns what has kept preemption from getting a core for the stage. */
+  /** Returns the reasons why running tasks could not be preempted for the waiting stage. */
   List<String> sparedWork(TaskSetManager waiting) {
     return waiting.parent() instanceof GatedPool pool
             && pool.account.held > pool.account.runningTasks
@@ -103,7 +115,10 @@ final class Preemption {
     return !runs || isLate;
   }
 
-  /** Sets the cores that are held for each pool. Returns how many of them tasks wait for. */
+  /**
+   * Updates how many cores each pool may claim by preemption. Returns how many of those cores are
+   * still needed for waiting tasks.
+   */
   private int holdCores(long now) {
     boolean somebodyStarves = false;
     for (GatedPool pool : gate.pools()) {
@@ -127,7 +142,7 @@ final class Preemption {
     return missing;
   }
 
-  /** Returns for how many nanoseconds a condition has held for a pool; -1 if it does not hold. */
+  /** Returns how long a condition has been true for a pool, in nanoseconds; -1 if it is false. */
   private static long timeWhile(boolean holds, Map<String, Long> since, GatedPool pool, long now) {
     if (!holds) {
       since.remove(pool.name());

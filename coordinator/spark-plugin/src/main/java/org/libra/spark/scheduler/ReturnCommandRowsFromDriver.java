@@ -9,8 +9,9 @@ import org.libra.spark.compat.CaseClass;
 import scala.Option;
 
 /**
- * Lets commands such as SHOW, DESCRIBE and EXPLAIN answer without a core. The driver has their
- * rows, but Spark Connect starts tasks to encode them, unless they come from a local table.
+ * Lets commands such as SHOW, DESCRIBE and EXPLAIN return results without waiting for a free core.
+ * The rows are already on the driver, but Spark Connect would start tasks to encode them. This rule
+ * avoids those tasks by turning the result into a LocalTableScanExec.
  */
 public final class ReturnCommandRowsFromDriver extends Rule<SparkPlan> {
   @Override

@@ -11,14 +11,17 @@ import org.libra.spark.common.DriverContext;
 
 /** Reads the stages in Spark's scheduler. The caller must hold the scheduler's lock. */
 final class Stages {
-  /** A statement counts as the reserve of its pool for this long. The registry has the same. */
+  /**
+   * How long a new statement counts as "young", and so may use its pool's reserved cores. The
+   * coordinator uses the same duration.
+   */
   private static final Duration YOUNG_FOR = Duration.ofSeconds(10);
 
   private Stages() {}
 
   /**
-   * Returns the stages below a pool. Those with a resource profile of their own are left out,
-   * because they have other executors.
+   * Returns the stages in a pool and its child pools. Omits stages with a custom resource profile,
+   * because they run on separate executors.
    */
   static List<TaskSetManager> below(Schedulable pool) {
     return pool.schedulableQueue().stream()
@@ -31,7 +34,7 @@ final class Stages {
     return stage.taskSet().resourceProfileId() == ResourceProfile.DEFAULT_RESOURCE_PROFILE_ID();
   }
 
-  /** Returns a local property of the stage's job; "" if it has none of that name. */
+  /** Returns a local property of the stage's job, or "" if it is not set. */
   static String property(TaskSetManager stage, String key) {
     Properties properties = stage.taskSet().properties();
     return properties == null ? "" : properties.getProperty(key, "");
@@ -46,7 +49,7 @@ final class Stages {
     return stage.isZombie() ? 0 : Math.max(0, left);
   }
 
-  /** Returns whether the stage's statement has begun lately, and was not cancelled. */
+  /** Returns whether the stage's statement started recently and has not been cancelled. */
   static boolean isYoung(TaskSetManager stage) {
     try {
       String started = property(stage, DriverContext.OPERATION_START_PROPERTY);

@@ -37,17 +37,14 @@ import org.libra.spark.rights.ConnectPlanInspector;
 import scala.Option;
 
 /**
- * Records the requests that create DataFrame views, file views and non-SQL functions. Spark keeps
- * no definition of these objects, so another server can restore them only by replaying the
- * requests.
+ * Records the requests that create temporary views over DataFrames or files, and non-SQL functions.
+ * Spark keeps no definition of these objects, so another server can restore them only by replaying
+ * the requests.
  */
 final class SessionCalls {
   private static final int MAX_NOTED = 1_000;
 
-  /**
-   * How long a recorded request is kept if the view or function that it should create never
-   * appears.
-   */
+  /** How long to keep a recorded request while waiting for its view or function to appear. */
   private static final Duration NOTED_FOR = Duration.ofMinutes(10);
 
   private static final Pattern CREATE = word("CREATE");
@@ -56,8 +53,8 @@ final class SessionCalls {
   private static final Pattern FILE = word("JARS?|FILES?|ARCHIVES?");
 
   /**
-   * This pattern and the next search the text of SQL scripts and {@code EXECUTE IMMEDIATE}. The
-   * parsed plan does not show the statements inside those.
+   * This pattern and {@link #GLOBAL_VIEW} are applied to the text of SQL scripts and {@code EXECUTE
+   * IMMEDIATE}, because the parsed plan does not show their nested statements.
    */
   private static final Pattern ADDS_FILES = word("ADD\\s+(?:JAR|FILE|ARCHIVE)S?");
 
@@ -102,7 +99,7 @@ final class SessionCalls {
    * Returns what a recorded request depends on.
    *
    * @param name the name of the object that the request has created
-   * @param value the request as JSON, as it stands in the session's log
+   * @param value the request as JSON, as stored in the session's log
    */
   static SessionLog.Call dependencies(String name, String value) {
     try {
@@ -205,8 +202,8 @@ final class SessionCalls {
   }
 
   /**
-   * Records SQL that creates a view of files, or a function from a class. Global views and added
-   * files are recorded as not restorable.
+   * Records SQL that creates a temporary view or a class-based temporary function. Global views and
+   * added files are recorded as not restorable.
    */
   private void noteSql(String sql) {
     if (!isWorthParsing(sql)) {
@@ -222,7 +219,8 @@ final class SessionCalls {
           && view.viewType() == GlobalTempView$.MODULE$) {
         globalViews.add(view.name().table());
       } else if (plan instanceof CreateViewCommand view) {
-        // With spark.sql.legacy.storeAnalyzedPlanForView, Spark does not keep the view's text.
+        // Record the SQL, because Spark discards the view's text if
+        // spark.sql.legacy.storeAnalyzedPlanForView is on.
         note("view", view.name().table(), of(sql));
       } else if (plan instanceof CreateFunctionCommand function && function.isTemp()) {
         note("function", function.identifier().funcName(), of(sql));
@@ -263,7 +261,7 @@ final class SessionCalls {
     return noted.remove(kind + " " + name.toLowerCase(Locale.ROOT));
   }
 
-  /** Adds the objects that cannot be restored to the log. */
+  /** Records in the session log which objects cannot be restored. */
   void addLosses(SessionLog log) {
     for (String what : Set.copyOf(lost.keySet())) {
       log.setLoss(what, lost.remove(what));
@@ -277,7 +275,7 @@ final class SessionCalls {
     log.setLoss("pipelines", hasPipelines ? "they belong to the server; define them again" : null);
   }
 
-  /** Repeats a recorded request in this session. */
+  /** Replays a recorded request in this session. */
   void repeat(RecordedCall recorded) throws Exception {
     SparkSession session = holder.session();
     if (recorded.sql() != null) {

@@ -13,15 +13,15 @@ import java.util.stream.Stream;
 import org.libra.spark.protocol.Json;
 
 /**
- * The changes of a session since it was opened, in order. Replaying them in a new session recreates
- * this session's state.
+ * The changes made to a session since it was opened, in order. Replaying them in a new session
+ * recreates this session's state.
  *
  * <p>An entry is kept as long as the state depends on it. For example, a DataFrame view keeps using
  * the objects that existed when it was created. So the log keeps their entries, even after those
  * objects are replaced.
  */
 final class SessionLog {
-  /** The kind of the log entries that mark an object as not restorable on another server. */
+  /** The {@code kind} of an entry that marks an object as not restorable on another server. */
   static final String LOST = "lost";
 
   /** Kinds of session state that can affect any request, even one that does not mention them. */
@@ -30,9 +30,9 @@ final class SessionLog {
   /**
    * One change of an object.
    *
-   * @param number rises with each change
+   * @param number the sequence number of the change
    * @param kind the kind of object, such as {@code view}
-   * @param value its new definition; empty if it was removed
+   * @param value the object's new definition; empty if the object was removed
    * @param call the recorded request that created the object; null if the object can be restored
    *     from its definition alone
    */
@@ -51,7 +51,7 @@ final class SessionLog {
    * The dependencies of a recorded request.
    *
    * @param text the request's text in lower case, which is searched for the names of other objects
-   * @param readsPredecessor whether the request redefines a view in terms of its previous
+   * @param readsPredecessor whether the request redefines a view in terms of the view's previous
    *     definition
    */
   record Call(String text, boolean readsPredecessor) {}
@@ -126,9 +126,8 @@ final class SessionLog {
   }
 
   /**
-   * Drops each entry that removes an object which no earlier entry creates. Entries that unset a
-   * setting, the current schema or the search path stay, because a new session may start with a
-   * value for those.
+   * Drops a removal entry if no earlier entry creates its object. Keeps removals of settings, the
+   * current schema and the search path, because a new session may start with values for them.
    */
   private void removeNeedlessRemovals() {
     Set<String> present = new HashSet<>();

@@ -46,15 +46,18 @@ import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * The objects that belong to a session alone: settings, temporary views, temporary functions,
- * variables, schema and path.
+ * Reads and restores session-scoped objects: settings, temporary views, temporary functions,
+ * variables, the current schema and the SQL search path.
  */
 final class SessionObjects {
 
-  /** The class name that Spark reports for functions that are written in SQL. */
+  /** The value of {@code ExpressionInfo.getClassName()} for functions that are written in SQL. */
   private static final String SQL_FUNCTION = "sqlFunction.";
 
-  /** The source that Spark reports for functions from {@code CREATE FUNCTION … AS 'class'}. */
+  /**
+   * The value of {@code ExpressionInfo.getSource()} for functions from {@code CREATE FUNCTION … AS
+   * 'class'}.
+   */
   private static final String CLASS_FUNCTION = "hive";
 
   /**
@@ -67,8 +70,8 @@ final class SessionObjects {
    */
   record Found(Object identity, Supplier<String> definition) {
     /**
-     * Returns the fingerprint of this view or class-based function, which verifies it after a
-     * restore. Returns null for other objects.
+     * Returns the fingerprint used to verify this view or class-based function after a restore.
+     * Returns null for other objects.
      */
     Fingerprint fingerprint() {
       if (identity instanceof TemporaryViewRelation view) {
@@ -156,8 +159,8 @@ final class SessionObjects {
       if (name.database().isEmpty() || name.unquotedString().startsWith("system.session.")) {
         Option<ExpressionInfo> function = all.lookupFunction(name);
         if (function.isDefined() && !function.equals(builtIn.lookupFunction(name))) {
-          // The registry's key is in lower case. But the names of columns show a SQL function as
-          // its user has spelled it.
+          // Keep the original spelling of a SQL function's name, because it appears in generated
+          // column names. The registry's key is in lower case.
           boolean isSql = describe(function.get()) != null;
           found.put(isSql ? function.get().getName() : name.funcName(), function.get());
         }
@@ -183,8 +186,8 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // Without a fingerprint, reject a view that now reads a table of its own name. The original may
-    // have read an earlier view of that name, which older plug-ins did not keep.
+    // Without a fingerprint, reject a view that now reads a table with the same name as the view.
+    // The original may have read an earlier view of that name, which older plug-ins did not keep.
     if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
       throw new IllegalStateException(
           "it may have been made from an earlier view of this name, which was not kept");
@@ -265,8 +268,8 @@ final class SessionObjects {
   }
 
   /**
-   * Returns a view's definition as JSON; null for a view of a DataFrame or of files, which has no
-   * SQL text.
+   * Returns a view's definition as JSON; null if the view has no SQL text, such as a view over a
+   * DataFrame or files.
    */
   private static String describe(TemporaryViewRelation view) {
     CatalogTable table = view.tableMeta();

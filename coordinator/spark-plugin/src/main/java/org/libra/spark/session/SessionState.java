@@ -105,7 +105,7 @@ final class SessionState {
     Map<List<String>, Exception> errors = new LinkedHashMap<>();
     if (!entries.isEmpty()) {
       // A cloned session already has the views and functions of the original, so do not replay
-      // them. A view that is defined on top of its own earlier definition would be applied twice.
+      // them. If a view builds on its own earlier definition, a replay would apply its query twice.
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));

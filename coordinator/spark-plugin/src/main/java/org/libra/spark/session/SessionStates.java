@@ -39,8 +39,8 @@ public final class SessionStates {
   private static final Map<SessionState, Long> HANDED_OVER = new ConcurrentHashMap<>();
 
   /**
-   * How long this server refuses the calls of a session that is moving to another server. The
-   * refusal must end, so that Libra can cancel the statements that the session has left here.
+   * How long this server refuses the calls of a session that is moving to another server. The time
+   * is limited so that Libra can later cancel the session's remaining statements on this server.
    */
   private static final long REFUSAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -60,7 +60,7 @@ public final class SessionStates {
 
   /**
    * Restores the state that a session had on another server, and records its changes from then on.
-   * A repeated call restores nothing again, so Libra can safely retry.
+   * A repeated call does not restore the session again, so Libra can safely retry.
    *
    * @return a JSON list of the objects that could not be restored; {@code ""} if there is no such
    *     session; {@code "null"} if the session's state cannot be recorded
@@ -84,10 +84,10 @@ public final class SessionStates {
   }
 
   /**
-   * Tells what has changed in a session. If the session starts to move to another server, this
-   * server refuses its calls from now on.
+   * Returns what has changed in a session. If the request announces a move to another server, this
+   * server starts refusing the session's calls.
    *
-   * @return {@link SessionMessages.Changes} as JSON; an empty text if there is no such session
+   * @return {@link SessionMessages.Changes} as JSON; an empty string if there is no such session
    */
   public static String changesAsJson(SessionMessages.ChangesRequest request) {
     SessionState state = state(request.user(), request.session());
@@ -103,8 +103,8 @@ public final class SessionStates {
   }
 
   /**
-   * Records requests that create views or functions or upload files, so that another server can
-   * restore them.
+   * Records a request if it creates a view or function, or uploads a file. Another server can then
+   * restore that object.
    *
    * @return true if the request must be refused, because its session is moving to another server
    */

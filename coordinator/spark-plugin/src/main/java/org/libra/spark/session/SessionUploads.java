@@ -38,8 +38,8 @@ import scala.Option;
  * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python
  * modules and jars.
  *
- * <p>Copies are stored in the warehouse folder, which all Spark servers of a catalog can read. Each
- * copy is encrypted with its own key, which the coordinators store.
+ * <p>Copies are stored in the {@link SharedFolder}, which all Spark servers of a catalog can read.
+ * Each copy is encrypted with its own key, which the coordinators store.
  */
 final class SessionUploads {
   static final String KIND = "upload";
@@ -223,7 +223,7 @@ final class SessionUploads {
     files.delete(file, false);
   }
 
-  /** Removes the part after {@code #}, which names the folder into which an archive is unpacked. */
+  /** Removes the part after {@code #}, which is the folder to unpack an archive into. */
   private static String withoutFragment(String name) {
     int fragment = name.indexOf('#');
     return fragment < 0 ? name : name.substring(0, fragment);

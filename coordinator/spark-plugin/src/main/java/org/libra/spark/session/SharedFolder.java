@@ -6,8 +6,8 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.connect.service.SessionHolder;
 
 /**
- * The folder for the uploads and keys of sessions, which all Spark servers of one catalog can read.
- * By default it is {@code _libra} in Spark's warehouse folder.
+ * The folder that holds session uploads and encryption keys. All Spark servers that share a catalog
+ * can read it. By default it is {@code _libra} in Spark's warehouse folder.
  */
 record SharedFolder(SessionHolder holder) {
   Path path(String name) {

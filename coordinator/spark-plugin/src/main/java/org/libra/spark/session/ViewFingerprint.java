@@ -46,13 +46,14 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Checks that a view restored after a failover computes the same rows as the original.
  *
- * <p>Spark resolves a DataFrame when its view is created. The same call gives another plan if a
- * table, a file or a stored function has changed since. So the fingerprint is a hash of the
- * resolved plan. Spark's own {@code semanticHash} will not do: it depends on ids and objects of one
- * process.
+ * <p>Spark resolves a DataFrame when its view is created. Replaying the request gives a different
+ * plan if a table, a file or a stored function has changed since. So the fingerprint is a hash of
+ * the resolved plan. Spark's own {@code semanticHash} will not do: it depends on ids and objects
+ * that differ between JVMs.
  *
  * <p>Plans differ between Spark releases. So across releases, only these parts are compared: the
- * columns of the view, the tables that it reads with their columns, and the views that it reads.
+ * view's columns, the names and columns of its source tables, and the names of the temporary views
+ * that it reads.
  */
 final class ViewFingerprint {
 
@@ -261,8 +262,8 @@ final class ViewFingerprint {
   }
 
   /**
-   * Adds a value to the hash. Objects of unknown classes are left out, because their texts may
-   * contain memory addresses.
+   * Adds a value to the hash. Objects of unknown classes are left out, because their {@code
+   * toString()} output may contain memory addresses.
    */
   private void addValue(Object value) {
     if (value instanceof LogicalPlan plan) {

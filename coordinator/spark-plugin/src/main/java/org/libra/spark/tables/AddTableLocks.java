@@ -135,7 +135,8 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       return;
     }
     String name = name(table.identifier());
-    // With IF NOT EXISTS, nobody else may create the partition meanwhile.
+    // IF NOT EXISTS needs an exclusive table lock, so that no other statement creates the partition
+    // after the existence check.
     boolean mayBeSkipped = isSet((LogicalPlan) insert, "ifPartitionNotExists");
     if (replaces && !mayBeSkipped && insert.staticPartitions().size() == columns.size()) {
       for (String column : columns) {
@@ -147,13 +148,15 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
   }
 
   /**
-   * Adds the locks of Hive's writer. It empties the folder of a partition that the catalog does not
-   * have yet. So even an append could delete the files that another writer has just put there.
+   * Adds the locks for an INSERT that uses Hive's writer. That writer empties a partition's folder
+   * if the partition is not in the catalog yet. So even an append could delete another statement's
+   * new files.
    */
   private void addHiveInsert(LogicalPlan insert, CatalogTable table, LockedCommand locked) {
     boolean mayDelete = isSet(insert, "overwrite") || table.partitionColumnNames().nonEmpty();
     addInsert((V1WriteCommand) insert, table, mayDelete, locked);
-    // Spark's own writer can write these formats too, and it appends without a partition's lock.
+    // Spark's native writer can also append to Parquet and ORC tables, and takes no partition
+    // locks. For these formats, lock the whole table exclusively if files may be deleted.
     boolean hasOtherWriter =
         table.storage().serde().exists(it -> it.matches("(?i).*(parquet|orc).*"));
     addTable(table.identifier(), mayDelete && hasOtherWriter, locked);
@@ -202,7 +205,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
         .forEach(table -> addTable(table.identifier(), true, locked));
     List<TableIdentifier> tables = fields(command, TableIdentifier.class);
     for (TableIdentifier table : tables) {
-      // The new name of a RENAME is in the schema of the old one.
+      // In a RENAME, an unqualified new name uses the schema of the old name.
       Option<String> schema = table.database().orElse(() -> tables.get(0).database());
       addTable(new TableIdentifier(table.table(), schema), true, locked);
     }
@@ -222,7 +225,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     locked.changes(table);
   }
 
-  /** Returns the fields of a command that have this type. */
+  /** Returns the command's fields of the given type. */
   private static <T> List<T> fields(LogicalPlan command, Class<T> type) {
     List<Object> all = CollectionConverters.asJava(((Product) command).productIterator().toList());
     return all.stream().filter(type::isInstance).map(type::cast).toList();

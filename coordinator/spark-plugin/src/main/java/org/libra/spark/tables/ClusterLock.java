@@ -20,7 +20,10 @@ import org.libra.spark.usage.OperationTracker;
 public final class ClusterLock implements AutoCloseable {
   private static final InProcessLocks IN_PROCESS = new InProcessLocks();
 
-  /** Coordinators refuse the report of a batch with a longer name, so it would wait for ever. */
+  /**
+   * The maximum length of a lock name. Coordinators reject a batch's request for a longer name, so
+   * the batch would wait for the lock forever.
+   */
   private static final int MAX_NAME_BYTES = 8 << 10;
 
   private final LockStorage storage;
@@ -45,7 +48,7 @@ public final class ClusterLock implements AutoCloseable {
   }
 
   /**
-   * Takes a lock on something that only this process knows, such as a table of its in-memory
+   * Takes a lock on something that exists only in this process, such as a table of its in-memory
    * catalog.
    */
   static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
@@ -88,7 +91,7 @@ public final class ClusterLock implements AutoCloseable {
       }
     }
     // Take the file lock last, so that contenders wait in the registry. A contender that waits for
-    // the file lock would take it from a paused owner, even in the middle of a commit.
+    // the file lock would steal it from a stalled owner, even in the middle of a commit.
     if (storage.hasFiles() && lockFolder != null) {
       Path folder = lockFolder.get();
       inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
@@ -97,7 +100,7 @@ public final class ClusterLock implements AutoCloseable {
 
   /**
    * Call this before the first delete or rename. From then on the registry frees the lock only if
-   * this process has died, or an operator says so.
+   * this process has died, or an administrator forces the release.
    *
    * @throws IOException if the lock is lost
    */

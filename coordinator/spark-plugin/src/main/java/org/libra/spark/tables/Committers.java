@@ -15,7 +15,7 @@ import org.libra.spark.compat.SparkClasses;
 
 /** Creates and classifies Hadoop's committers, which move the files of a job into the table. */
 public final class Committers {
-  /** The setting that names the committer of a job. */
+  /** The setting for a job's committer class. */
   public static final String COMMITTER_CLASS_KEY = "spark.sql.sources.outputCommitterClass";
 
   private static final String S3A_PACKAGE = "org.apache.hadoop.fs.s3a.commit.";
@@ -53,17 +53,14 @@ public final class Committers {
     return null;
   }
 
-  /** Returns whether this committer is known to show no file before its job commits. */
+  /** Returns whether this committer is known to keep output files hidden until the job commits. */
   public static boolean isKnownToHideUncommittedFiles(String name) {
     return SparkClasses.FILE_COMMITTERS.contains(name)
         || (TableSettings.usesCloudCommitters()
             && (name.startsWith(S3A_PACKAGE) || name.equals(BINDING)));
   }
 
-  /**
-   * Notes that a job has used a committer that the plug-in does not know, so that operators hear of
-   * it.
-   */
+  /** Records that a job used an unrecognized committer, so that Libra can warn administrators. */
   public static void recordUnknownCommitter(String name) {
     UNKNOWN_IN_USE.add(name);
   }

@@ -63,7 +63,7 @@ public final class FileSystemLock {
   private final Path folder;
   private final boolean isExclusive;
 
-  /** A random id that ends the name of each file that this object creates. */
+  /** A random id appended to the name of each file that this object creates. */
   private final String id = UUID.randomUUID() + WRITES_HEARTBEATS;
 
   private final CountDownLatch released = new CountDownLatch(1);
@@ -73,7 +73,9 @@ public final class FileSystemLock {
   /** The {@link System#nanoTime} at which the last renewal began. */
   private long renewedAt = System.nanoTime();
 
-  /** Whether the file system has shown that it can set the time of a file. Object stores cannot. */
+  /**
+   * Whether the file system is known to support setting modification times. Object stores do not.
+   */
   private volatile boolean setsTimes;
 
   /** The ids of the operations that are ahead of this one in the lock's queue. */
@@ -89,7 +91,7 @@ public final class FileSystemLock {
   /**
    * Waits until this server has the lock.
    *
-   * @param table what the lock protects, for messages to users
+   * @param table the name of the locked object, as shown in messages to users
    * @param folder the folder for the lock's files; other files in it are ignored
    * @param isExclusive false for a shared lock
    */
@@ -153,8 +155,8 @@ public final class FileSystemLock {
 
   private boolean hasOthersBefore(Map<Path, Observed> observed) throws IOException {
     Set<String> waitsFor = new HashSet<>();
-    // Take the time before the listing, so that a slow listing does not make other servers look
-    // dead.
+    // Read the clock before listing the folder, so that a slow listing does not make other servers
+    // look dead.
     long listedAfter = System.nanoTime();
     FileStatus[] files = Folders.list(fs, folder);
     for (FileStatus other : files) {
@@ -258,8 +260,8 @@ public final class FileSystemLock {
       long modifiedAt = fs.getFileStatus(ticket).getModificationTime();
       fs.setTimes(ticket, System.currentTimeMillis(), -1);
       setsTimes = fs.getFileStatus(ticket).getModificationTime() != modifiedAt;
-      // An object store cannot set the time, so rewrite the ticket instead. Skip this after a long
-      // pause: another server may be deleting the ticket as expired, and it must stay deleted.
+      // An object store cannot set the time, so rewrite the lock file instead. Skip this after a
+      // long pause: another server may be deleting the expired file, which must not be recreated.
       if (!setsTimes && System.nanoTime() - renewedAt < DEAD_AFTER_NANOS / 2) {
         Folders.createEmptyFile(fs, ticket);
       }

@@ -23,7 +23,8 @@ public final class Folders {
   private Folders() {}
 
   /**
-   * Returns the path of an entry. Hadoop's constructor would take a name with a colon for a URL.
+   * Returns the path {@code folder/name}. Unlike {@code new Path(folder, name)}, this does not
+   * parse a name that contains a colon as a URI.
    */
   static Path child(Path folder, String name) {
     return new Path(folder, new Path(null, null, name));
@@ -82,8 +83,8 @@ public final class Folders {
         // delete checks first, and would also delete a file that appears after the check.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
       } else if (!folder.isRoot() && list(fs, folder).length == 0) {
-        // The listing above makes this delete rarely fail. That matters, because each file system
-        // throws a different exception for a non-empty folder.
+        // The folder was just seen to be empty, so this call rarely fails. A failure is hard to
+        // handle, because each file system throws a different exception for a non-empty folder.
         fs.delete(folder, false);
       }
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {

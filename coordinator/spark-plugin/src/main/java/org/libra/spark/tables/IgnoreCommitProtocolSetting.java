@@ -73,7 +73,7 @@ public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
         CollectionConverters.asScala(List.of(RowFactory.create(setting._1(), NOTE))).toList());
   }
 
-  /** Wraps a call of Spark Connect, and adds a warning to its response for each ignored setting. */
+  /** Wraps a Spark Connect call, and adds a warning to its response for each ignored setting. */
   public static final class WarningServerCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
     private final List<String> warnings = new ArrayList<>();
 

@@ -20,7 +20,7 @@ import org.libra.spark.compat.PrivateMembers;
  * Invalidates stale entries in the session's table relation cache.
  *
  * <p>Spark caches the columns and files of each table that a session has read. Before analysis,
- * this rule evicts each table of the statement that may have changed since.
+ * this rule evicts the statement's tables if they may have changed since they were cached.
  */
 public final class InvalidateStaleTables extends Rule<LogicalPlan> {
   /** The {@link System#nanoTime} at which the analysis of each statement began. */
@@ -61,7 +61,10 @@ public final class InvalidateStaleTables extends Rule<LogicalPlan> {
     return node;
   }
 
-  /** Looks in all schemas, because a view or {@code SET PATH} can give a name another one. */
+  /**
+   * Evicts stale cached tables that have this relation's name. Searches all schemas, because a view
+   * or {@code SET PATH} can resolve the name outside the current schema.
+   */
   private void forgetIfOld(UnresolvedRelation relation) {
     SessionCatalog catalog = session.sessionState().catalog();
     String name = relation.multipartIdentifier().last();

@@ -30,8 +30,8 @@ public final class JobFolder {
   private static final String STAGING = ".spark-staging-";
 
   /**
-   * Matches the folders that unfinished writes keep inside a table. A name with {@code =} is a
-   * partition, and never matches.
+   * Matches the names of the temporary folders that are created inside a table during a write. A
+   * name with {@code =} is a partition, and never matches.
    */
   private static final Pattern UNFINISHED =
       Pattern.compile("_temporary|(\\.spark-staging|\\.hive-staging|__magic)[^=]*");
@@ -186,8 +186,8 @@ public final class JobFolder {
     // An empty _temporary folder also shows that a write has begun: the server may have died before
     // it created the job's folder inside.
     boolean hasBegun = !jobs.isEmpty() || fs.exists(new Path(folder, TEMPORARY_FOLDER));
-    // Never treat _temporary/0 as a leftover: a Spark without the plug-in writes there, and its job
-    // may still be running.
+    // Never treat _temporary/0 as a leftover: Spark servers without the plug-in use that folder,
+    // and such a job may still be running.
     return hasBegun && !jobs.contains("0") && hasOnlyFilesOf(jobs, fs, folder);
   }
 

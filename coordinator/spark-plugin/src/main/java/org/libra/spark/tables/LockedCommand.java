@@ -77,13 +77,13 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   private final Set<Path> changedFolders = new HashSet<>();
 
-  /** Tables that the statement may create, each with its folder if the statement names one. */
+  /** Tables that the statement may create, each with its LOCATION if one is given. */
   private final Map<TableIdentifier, Option<URI>> created = new HashMap<>();
 
   /** The folders of the tables that the statement creates and that do not exist yet. */
   private final Set<Path> newFolders = new HashSet<>();
 
-  /** The tables that the statement writes, as its plan knows them. */
+  /** The metadata of the statement's target tables, as it was when the statement was planned. */
   private final List<CatalogTable> assumed = new ArrayList<>();
 
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
@@ -94,7 +94,7 @@ public final class LockedCommand implements ExternalCommandRunner {
    */
   private boolean publishesAtOnce;
 
-  /** The actions that run when the statement has ended, in reverse order. */
+  /** The actions to run after the statement ends. The last one added runs first. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
 
   LockedCommand(SparkSession session, LogicalPlan plan) {
@@ -131,7 +131,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     assumed.add(table);
   }
 
-  /** Throws if the plan's files would no longer fit their table. New columns do no harm. */
+  /**
+   * Throws if a target table was dropped, or its layout changed, since the statement was planned.
+   * Appended columns are allowed.
+   */
   public void checkTablesStillMatchPlan() throws IOException {
     for (CatalogTable planned : assumed) {
       CatalogTable present = table(planned.identifier(), session);
@@ -145,7 +148,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     }
   }
 
-  /** Returns the folder and format of a table, and the first of its columns. */
+  /**
+   * Returns a table's location, format, partitioning, bucketing and first {@code columns} data
+   * columns.
+   */
   private static List<Object> layout(CatalogTable table, int columns) {
     StructField[] first =
         Arrays.stream(table.dataSchema().fields()).limit(columns).toArray(StructField[]::new);
@@ -269,8 +275,8 @@ public final class LockedCommand implements ExternalCommandRunner {
       Path folder =
           new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
       FileSystem fs = folder.getFileSystem(conf);
-      // Keep the files if the statement names a LOCATION that has a _SUCCESS file. They may be
-      // another table's data.
+      // Keep the files if the statement specifies a LOCATION that contains a _SUCCESS file. They
+      // may be another table's data.
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
@@ -302,7 +308,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   /**
    * Creates the version marker file of a managed table, or deletes it if the table was dropped. The
    * marker lies next to the table's folder. External tables get none, because the plug-in must not
-   * write there.
+   * write outside their folders.
    */
   private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
     try {
@@ -350,8 +356,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Returns the folder for the files of a lock. It lies under the default schema's folder, because
-   * all servers know that location.
+   * Returns the folder that stores a lock's files. It is inside the default schema's folder,
+   * because all servers know that location.
    */
   private Path lockFolder(String lock) {
     Path schema = new Path(catalog().getDatabaseMetadata("default").locationUri());

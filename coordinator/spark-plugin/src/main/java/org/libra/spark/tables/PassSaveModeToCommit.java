@@ -55,7 +55,10 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
     return job.getBoolean(HAS_PARTITIONS_OPTION, true);
   }
 
-  /** Returns the folder that an overwrite replaces: that of its static partitions, or the table. */
+  /**
+   * Returns the folder that an overwrite replaces: the static partition's folder if there is one,
+   * or else the table's folder.
+   */
   public static Path replacedFolder(Path table, Configuration job) {
     String partitions = Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), "");
     return partitions.isEmpty() ? table : Folders.child(table, partitions.substring(1));
@@ -111,8 +114,9 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
     if (write.dynamicPartitionOverwrite() || write.ifPartitionNotExists()) {
       return SaveMode.Append;
     }
-    // CREATE TABLE AS checks once that its folder is empty, and then overwrites it. That would
-    // delete what others have written there since.
+    // CREATE TABLE AS checks once that its folder is empty, and then overwrites it. Use
+    // ErrorIfExists at commit instead, so that files written by others since that check are not
+    // deleted.
     LockedCommand command = LockedCommand.current();
     boolean needsEmptyFolder =
         command != null

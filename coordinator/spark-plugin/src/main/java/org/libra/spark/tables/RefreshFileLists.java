@@ -156,12 +156,12 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Spark's REFRESH TABLE affects only this session. A new version makes all sessions on all
-   * servers read the table again.
+   * Gives the table a new version on REFRESH TABLE, so that all sessions on all servers reload it.
+   * Spark itself refreshes only the current session.
    */
   private void bumpVersionOnRefreshTable(LogicalPlan node) {
     CatalogTable table = tableOf(node);
-    // The stack is inspected, because catalog.refreshTable has no node in the plan.
+    // Detect a refresh from the call stack, because catalog.refreshTable() adds no plan node.
     if (table != null && TableSettings.cachesFileLists() && CallStack.isInRefreshTable()) {
       // Bump the version of the default location too. If the table has moved, other sessions may
       // still have it cached with that location.
@@ -180,8 +180,8 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Throws if a folder that is read by its path has other partition columns than the plan. Spark
-   * would return their values under the old names.
+   * For a read by path, throws if the folder's partition columns have changed since planning. Spark
+   * would otherwise return the new columns' values under the old column names.
    */
   private static void checkPartitionColumns(LogicalRelation table) {
     HadoopFsRelation files = (HadoopFsRelation) table.relation();
@@ -198,9 +198,9 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns the token that serves as the version of a table that has none. It changes with each
-   * request, and with each write so that a SQL script sees its own writes. It is empty if there is
-   * no request id.
+   * Returns a substitute version for unversioned tables, or "" if there is no request id. The value
+   * changes with each request. It also changes after each write, so that a SQL script sees its own
+   * writes.
    */
   private static String request() {
     String id = DriverContext.clientOperationId();
@@ -227,7 +227,10 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     return true;
   }
 
-  /** A table whose folder is gone has no rows, as long as the catalog names that folder. */
+  /**
+   * Returns whether the catalog still has this table at the same location. If so, a missing folder
+   * just means that the table is empty.
+   */
   private static boolean isStillInCatalog(CatalogTable table, SparkSession session) {
     CatalogTable present = table == null ? null : LockedCommand.table(table.identifier(), session);
     return present != null && present.storage().locationUri().equals(table.storage().locationUri());
@@ -243,7 +246,9 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     }
   }
 
-  /** Returns a new file list for the kinds that {@code refresh} does not renew; otherwise null. */
+  /**
+   * Returns a new FileIndex if {@code refresh()} cannot update the existing one; otherwise null.
+   */
   private FileIndex newList(LogicalRelation table) {
     HadoopFsRelation files = (HadoopFsRelation) table.relation();
     // Spark reads the output of a streaming query with a MetadataLogFileIndex, which ignores
@@ -255,7 +260,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
           files.options(),
           Option.apply(files.schema()));
     }
-    // With manageFilesourcePartitions=false, the list of a Hive table has fixed partitions.
+    // With manageFilesourcePartitions=false, refresh() does not find a Hive table's new partitions.
     if (files.location() instanceof InMemoryFileIndex old
         && files.partitionSchema().nonEmpty()
         && table.catalogTable().exists(DDLUtils::isHiveTable)) {

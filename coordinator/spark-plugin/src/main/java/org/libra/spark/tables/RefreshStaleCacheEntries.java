@@ -44,10 +44,10 @@ import scala.jdk.javaapi.CollectionConverters;
  * Keeps a statement from reading old rows out of Spark's cache ({@code CACHE TABLE}, {@code
  * cache()}).
  *
- * <p>Spark refreshes its cache only after writes of this server. This rule notes a fingerprint of
- * the files from which each entry is computed. Before a statement uses the entry, the rule takes
- * the fingerprint again. If it differs, the entry is replaced by an empty one, which the statement
- * then fills.
+ * <p>Spark refreshes its cache only after writes made by this server. This rule records a
+ * fingerprint of the files from which each entry is computed. Before a statement uses the entry,
+ * the rule takes the fingerprint again. If it differs, the entry is replaced by an empty one, which
+ * the statement then fills.
  *
  * <p>A table's fingerprint is its {@linkplain TableVersions version}. Without a version, the files
  * are listed. Sources that have no files, such as JDBC, stay cached.
@@ -78,14 +78,15 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
     this.session = session;
   }
 
-  /** An entry of the cache, and the present fingerprints of its sources. */
+  /** An entry of the cache, and the current fingerprints of its sources. */
   private record Entry(CachedData cached, List<String> sources) {
     CachedRDDBuilder rows() {
       return cached.cachedRepresentation().cacheBuilder();
     }
 
     /**
-     * A source that is gone does not count, because the cached rows are then the only copy.
+     * Returns whether any source has changed. Deleted sources are ignored, because the cached rows
+     * are then the only copy.
      *
      * @param earlier the fingerprints from which the rows were computed; null if unknown
      */

@@ -120,8 +120,8 @@ public final class RegisterCancellableWrites {
   }
 
   /**
-   * Returns the class name of the catalog that creates a table. Returns "" if the table's format is
-   * not the catalog's own, because the catalog then does not create and fill it in one commit.
+   * Returns the class name of the catalog that creates a table. Returns "" if the table does not
+   * use the catalog's native format. Such a table is not created and filled in a single commit.
    */
   private static String catalogClassOf(LogicalPlan name, TableSpecBase table) {
     String catalog =

@@ -6,8 +6,8 @@ import org.apache.spark.sql.internal.SQLConf;
 import scala.Tuple2;
 
 /**
- * Configures Spark for concurrent use of tables. Values that the operator has set are kept, except
- * that Spark's default commit protocol is replaced by the plug-in's.
+ * Configures Spark for concurrent use of tables. Values that the administrator has set are kept,
+ * except that Spark's default commit protocol is replaced by the plug-in's.
  */
 public final class TableSettings {
   /**
@@ -17,8 +17,8 @@ public final class TableSettings {
   private static final String KEPT_FILE_LISTS = "spark.sql.filesourceTableRelationCacheSize";
 
   /**
-   * The setting by which the operator promises that all writers of the catalog use this plug-in. If
-   * true, file lists are cached until the next write. Otherwise each statement lists the files.
+   * The setting that declares that only programs with this plug-in write to the catalog's tables.
+   * If true, file lists are cached until the next write. Otherwise each statement lists the files.
    */
   private static final String ALL_WRITERS = "spark.libra.allWritersUsePlugin";
 
@@ -89,8 +89,8 @@ public final class TableSettings {
   }
 
   /**
-   * Sets the commit protocols for writes and for streaming queries, and how long Spark keeps lists
-   * of files.
+   * Sets the commit protocols for writes and for streaming queries, and configures the caching of
+   * file lists.
    */
   public static void configure(SparkContext context, Class<?> forWrites, Class<?> forStreams) {
     SparkConf conf = context.conf();

@@ -71,8 +71,8 @@ public final class TableVersions {
   }
 
   /**
-   * Returns the current version of the table that a plan node reads. Null if the table has no
-   * reliable version, so that its files must be listed.
+   * Returns the current version of the table that a plan node reads. Returns null if the table has
+   * no reliable version. The caller must then list the files.
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
@@ -129,8 +129,8 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // Only tables that are read by listing a folder need a version. Table formats and the output of
-    // streaming queries record their files in a log.
+    // Only tables that are read by listing a folder need a version. Formats such as Delta, and
+    // streaming file sinks, record their files in a log.
     boolean isListed = list instanceof InMemoryFileIndex || list instanceof CatalogFileIndex;
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
@@ -186,7 +186,7 @@ public final class TableVersions {
     return TableSettings.cachesFileLists() && LockStorage.current().hasFiles();
   }
 
-  /** Marks tables as changing, in their version files, while their files are moved or deleted. */
+  /** Maintains the marker files that tell readers that a table's data is being moved or deleted. */
   static final class Change {
     private final Set<Path> folders;
     private final Configuration conf;

@@ -36,7 +36,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Tracks what the operations of this server consume, and what they wait for. Coordinators poll
  * these numbers.
  *
- * <p>The lock of this class protects all operations.
+ * <p>All operation records are guarded by the lock on this class.
  */
 public final class OperationTracker extends SparkListener {
   private static final int MAX_OPERATIONS = 100_000;
@@ -52,8 +52,8 @@ public final class OperationTracker extends SparkListener {
   private static final Map<String, Operation> ALL = new HashMap<>();
 
   /**
-   * The rights that users have lacked since the last {@link #takeMissingRights}. They have their
-   * own map, so that Libra gets them even for an operation that ends between two polls.
+   * The access rights found missing since the last {@link #takeMissingRights}. They are stored
+   * separately, so that Libra gets them even if an operation ends between two polls.
    */
   private static final Map<RequiredRight, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
 
@@ -71,7 +71,7 @@ public final class OperationTracker extends SparkListener {
    */
   private static long changes = System.currentTimeMillis() * 1000;
 
-  /** The operations whose tasks all wait for cores now. */
+  /** The operations that are waiting for cores and have no running task. */
   private static Map<String, OperationsReport.CoreWait> coreWaits = Map.of();
 
   /** Maps the id of each stage to the id of its operation. */
@@ -117,7 +117,7 @@ public final class OperationTracker extends SparkListener {
     }
   }
 
-  /** Records the metrics that long tasks report while they still run. */
+  /** Records interim metrics from tasks that are still running. */
   @Override
   public void onExecutorMetricsUpdate(SparkListenerExecutorMetricsUpdate event) {
     for (Tuple4<Object, Object, Object, scala.collection.immutable.Seq<AccumulableInfo>> task :
@@ -160,10 +160,14 @@ public final class OperationTracker extends SparkListener {
     return wait;
   }
 
-  /** Records all operations that wait for cores now, by id, and adds the time to their waits. */
+  /**
+   * Replaces the set of operations that are waiting for cores, and adds {@code time} to each one's
+   * total wait time.
+   */
   public static synchronized void recordCoreWaits(
       Map<String, OperationsReport.CoreWait> waits, Duration time) {
-    // The next report must also have the operations whose wait has ended.
+    // Mark the previously waiting operations as changed, so that the next report shows which of
+    // them have stopped waiting.
     coreWaits.keySet().forEach(id -> change(id, it -> {}));
     coreWaits = waits;
     waits.keySet().forEach(id -> change(id, it -> it.coreWaitMs += time.toMillis()));
@@ -178,7 +182,7 @@ public final class OperationTracker extends SparkListener {
     change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
   }
 
-  /** Records the rights that a request lacks. Rights that no grant can give are left out. */
+  /** Records the rights that a request lacks. Rights that cannot be granted are left out. */
   public static synchronized void recordMissingRights(List<RequiredRight> needs) {
     List<RequiredRight> grantable = needs.stream().filter(RequiredRight::isGrantable).toList();
     if (grantable.isEmpty() || Grants.current().mode == Grants.Mode.OFF) {
@@ -199,7 +203,7 @@ public final class OperationTracker extends SparkListener {
     change(operation, it -> it.recordMissingRights(needs));
   }
 
-  /** Returns the rights that requests have lacked since the last call. */
+  /** Returns and clears the missing rights recorded since the last call. */
   public static synchronized List<GrantMessages.Grant> takeMissingRights() {
     List<GrantMessages.Grant> rights =
         MISSING.keySet().stream().map(RequiredRight::toMessage).toList();
@@ -402,7 +406,7 @@ public final class OperationTracker extends SparkListener {
       this.blockingOperations = blockingOperations;
     }
 
-    /** Describes the wait for the operations report; null if no operation blocks this one. */
+    /** Returns this wait as a report entry, or null if no operation is blocking this one. */
     private OperationsReport.LockWait report() {
       Collection<String> ids = blockingOperations.get();
       if (ids.isEmpty()) {

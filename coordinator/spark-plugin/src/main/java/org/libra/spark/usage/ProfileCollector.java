@@ -45,8 +45,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * explain why a statement is slow.
  *
  * <p>Spark keeps this data for its own web UI, but does not say which stage computes which
- * operator. So this listener records the metrics that each stage changes. Each operator has metrics
- * of its own, which links it to its stages.
+ * operator. So this listener records the metrics that each stage changes. Each metric belongs to
+ * one operator, so the metrics link operators to stages.
  */
 public final class ProfileCollector extends SparkListener {
 
@@ -66,12 +66,12 @@ public final class ProfileCollector extends SparkListener {
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
       BoundedMaps.withMaxSize(MAX_KEPT);
 
-  /** How long each stage has had no core, in milliseconds. */
+  /** How long each stage has waited for a core, in milliseconds. */
   private static final Map<Integer, Long> CORE_WAITS = BoundedMaps.withMaxSize(MAX_KEPT);
 
   private ProfileCollector() {}
 
-  /** Adds to the time in which a stage has had no core. */
+  /** Adds to the total time that a stage has waited for a core. */
   public static void recordCoreWait(int stageId, Duration time) {
     CORE_WAITS.merge(stageId, time.toMillis(), Long::sum);
   }
@@ -116,7 +116,9 @@ public final class ProfileCollector extends SparkListener {
     return new TreeSet<>((Set) CollectionConverters.asJava(stage.accumulables()).keySet());
   }
 
-  /** Returns the plans and stages of an operation, as far as Spark still has them. */
+  /**
+   * Returns the plans and stages of an operation, except those that Spark has already discarded.
+   */
   public static ProfileReport reportFor(String operation, SparkContext context) {
     List<List<Operator>> plans = new ArrayList<>();
     Set<Integer> stages = new TreeSet<>();

@@ -8,7 +8,7 @@ import org.libra.spark.protocol.BatchMessages;
 
 /** The summed resource usage of a set of tasks. This class is not thread-safe. */
 public final class TaskUsage {
-  /** The reason with which Libra kills a task whose core another pool needs. */
+  /** The kill reason passed to Spark when Libra preempts a task to free a core for another pool. */
   public static final String PREEMPTION_KILL_REASON = "preempted by Libra";
 
   long coreMs;
@@ -25,7 +25,7 @@ public final class TaskUsage {
   public static TaskUsage of(SparkListenerTaskEnd event, double coresPerTask) {
     TaskUsage usage = new TaskUsage();
     if (event.reason() instanceof TaskKilled kill && kill.reason().equals(PREEMPTION_KILL_REASON)) {
-      // The user is not to blame, so nothing else counts.
+      // Count a preempted task separately, and do not charge its resource usage to the user.
       usage.preemptedTasks = 1;
       usage.preemptedCoreMs = Math.round(event.taskInfo().duration() * coresPerTask);
       return usage;
@@ -72,7 +72,10 @@ public final class TaskUsage {
     preemptedCoreMs += other.preemptedCoreMs;
   }
 
-  /** Returns these totals for the report of a batch, which shares its cores with nobody. */
+  /**
+   * Converts these totals for a batch's report. The wait and preemption figures are zero, because a
+   * batch does not share its cores.
+   */
   public BatchMessages.ResourceUsage toResourceUsage() {
     return new BatchMessages.ResourceUsage(
         coreMs / 1000.0,
