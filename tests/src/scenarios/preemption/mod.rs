@@ -52,6 +52,7 @@ impl Scenario for Preemption {
 /// # Errors
 /// If a process does not start, or the script fails.
 pub async fn run_script(spark: SparkBuilder, script: &str, arguments: &[String]) -> Result<String> {
+    let spark = spark.conf("spark.ui.liveUpdate.period", "0");
     let spark = spark.with_plugin().runs_python().start().await?;
     let libra = Libra::on(&spark.endpoint()).start().await?;
     let folder = tempfile::tempdir()?;
