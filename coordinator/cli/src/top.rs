@@ -14,7 +14,6 @@ use libra_api::{
     running_summary,
 };
 use libra_proto::admin::NodeState;
-use libra_proto::admin::WaitReason;
 use serde::Serialize;
 
 use super::EXIT_FAILED;
@@ -160,11 +159,7 @@ fn running_statement(statement: &Statement, now: DateTime<Utc>) -> Fields {
         "reconnecting".to_owned()
     } else if let Some(waiting_for) = &statement.waiting_for {
         let first = waiting_for.job_ids.first();
-        match (waiting_for.reason, first) {
-            (WaitReason::Core, Some(job)) => format!("waits for a core of {job}"),
-            (_, Some(job)) => format!("waits for {job}"),
-            (reason, None) => format!("waits for a {}", json_name(reason)),
-        }
+        format!("waits for {}", first.map_or("a table", String::as_str))
     } else {
         let progress = statement.progress;
         or_empty(progress.map(|it| format!("{}/{}", it.completed_tasks, it.total_tasks)))

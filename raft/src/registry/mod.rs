@@ -24,7 +24,6 @@ mod placement;
 mod pool_limits;
 mod queries;
 mod records;
-mod reserves;
 mod retention;
 mod revive;
 mod snapshot;

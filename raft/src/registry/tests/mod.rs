@@ -29,7 +29,6 @@ mod random;
 mod reach;
 mod replicas;
 mod requests;
-mod reserves;
 mod restores;
 mod retention;
 mod session_states;

@@ -29,7 +29,7 @@ pub(crate) const BY: [(&str, UsageBy); 3] = [
     ("tag", UsageBy::Tag),
 ];
 /// The header line of the CSV. The names are those of the JSON fields.
-const CSV_HEADER: [&str; 12] = [
+const CSV_HEADER: [&str; 9] = [
     "name",
     "statements",
     "coreSeconds",
@@ -39,9 +39,6 @@ const CSV_HEADER: [&str; 12] = [
     "spillBytes",
     "tasks",
     "failedTasks",
-    "coreWaitSeconds",
-    "preemptedTasks",
-    "preemptedCoreSeconds",
 ];
 
 pub(super) fn routes() -> OpenApiRouter<Api> {

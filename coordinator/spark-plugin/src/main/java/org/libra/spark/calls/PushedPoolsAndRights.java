@@ -3,10 +3,9 @@ package org.libra.spark.calls;
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
-import org.libra.spark.scheduler.CoreScheduler;
 
 /**
- * The scheduler pools and access rights that Libra has pushed to this server, with their revision.
+ * The pools and rights that Libra has pushed to this server, with their revision.
  *
  * <p>Each statement carries the minimum revision that it needs. A server with an older revision
  * refuses the statement. Libra then pushes the current state, and sends the statement again.
@@ -59,7 +58,7 @@ public final class PushedPoolsAndRights {
   static synchronized String update(PoolsAndRightsUpdate state, SparkContext currentContext) {
     Revision sent = Revision.parse(state.revision());
     if (context != currentContext || revision.isBefore(sent)) {
-      CoreScheduler.of(currentContext).updatePools(state.pools());
+      SchedulerPools.update(state.pools(), currentContext);
       Grants.update(state.rights());
       revision = sent;
       context = currentContext;

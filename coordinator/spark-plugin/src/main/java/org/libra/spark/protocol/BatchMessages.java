@@ -40,10 +40,7 @@ public final class BatchMessages {
       long shuffleBytes,
       long spillBytes,
       long tasks,
-      long failedTasks,
-      @MayBeAbsent double coreWaitSeconds,
-      @MayBeAbsent long preemptedTasks,
-      @MayBeAbsent double preemptedCoreSeconds) {}
+      long failedTasks) {}
 
   /**
    * A coordinator's answer to a {@link Report}.
