@@ -106,7 +106,8 @@ class Reads:
 
             def ask_oracle(code=code, step=step):
                 if "total()" in step.code:
-                    schema.run('program.sql("REFRESH FUNCTION total")', oracle)
+                    # A session of plain Spark keeps the old definition, even after REFRESH FUNCTION.
+                    return schema.run(step.code, dict.fromkeys(USERS, schema.session(self.setup.plain)))
                 return schema.run(code, oracle) or schema.run(step.code, oracle)
 
             wanted, found = at_once(ask_oracle, lambda step=step: schema.run(step.code, names))

@@ -22,6 +22,8 @@ MAX_KNOWN_DIFFERENCES = 10
 # The titles of the known differences. The document is the only list, so users read what the checks tolerate.
 KNOWN = re.findall(r"^\d+\. \*\*(.+?)\.\*\*", DOCUMENT.read_text(), re.MULTILINE)
 assert 0 < len(KNOWN) <= MAX_KNOWN_DIFFERENCES, f"{DOCUMENT} has {len(KNOWN)} entries"
+# The outcome of a step that reads Parquet or ORC as text. The bytes of such files differ from run to run.
+BINARY_AS_TEXT = ["a binary file, read as text"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -133,7 +135,7 @@ class Schema:
     # What changes from run to run in the names of files, and in the catalog.
     VOLATILE = re.compile(
         r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<=transient_lastDdlTime=)\d+|(?<=Created Time: ).*?(?=\\n)"
-        r"|(?<=Last Access: ).*?(?=\\n)"
+        r"|(?<=Last Access: ).*?(?=\\n)|(?<=transient_lastDdlTime' = ')\d+"
     )
 
     def __init__(self, setup):
@@ -182,7 +184,13 @@ class Schema:
         except PySparkException as error:
             message = self.neutral(str(error).partition("\n\nJVM stacktrace")[0])
             named = re.search(r"\[([A-Z][A-Z_0-9.]+)\]", message)
-            return Failure(named[1] if named else type(error).__name__, message[:400])
+            condition = named[1] if named else type(error).__name__
+            # In a folder with two formats, the error depends on which file Spark opens first.
+            return Failure(condition.replace("CANNOT_READ_FILE_FOOTER", "NO_HINT"), message[:400])
+        except UnicodeDecodeError:
+            return BINARY_AS_TEXT
+        if isinstance(value, list) and any(r"\x00" in repr(it) for it in value):
+            return BINARY_AS_TEXT
         return sorted(self.neutral(repr(it)) for it in value) if isinstance(value, list) else None
 
     def neutral(self, text):

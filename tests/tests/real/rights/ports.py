@@ -415,6 +415,15 @@ def bob_does_not_change_the_answers_of_others():
     admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
 
 
+def only_a_reader_may_refresh_a_table():
+    admin, bob = USERS["admin"][0], session("bob")
+    admin("CREATE TABLE refreshed USING parquet AS SELECT 1 AS id")
+    admin("GRANT SELECT ON refreshed TO bob")
+    bob.catalog.refreshTable("refreshed")
+    admin("REVOKE SELECT ON refreshed FROM bob")
+    fails(lambda: bob.catalog.refreshTable("refreshed"), DENIED)
+
+
 def main():
     bob_does_not_change_the_answers_of_others()
     # dbt takes long to start.
@@ -425,6 +434,7 @@ def main():
         names_of_groups_and_unknown_names,
         who_replaces_a_table_does_not_change_its_owner,
         a_refusal_names_the_grant_and_is_collected,
+        only_a_reader_may_refresh_a_table,
     ]
     for part in (*parts, report, reader):
         part()

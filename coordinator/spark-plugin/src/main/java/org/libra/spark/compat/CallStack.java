@@ -7,6 +7,7 @@ import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
+import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 
@@ -25,6 +26,9 @@ public final class CallStack {
   static final Frame EXPLAIN = new Frame(ExplainCommand.class, "run");
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
+  static final Frame CLIENTS_REFRESH =
+      new Frame(SparkConnectPlanner.class, "transformRefreshTable");
+  static final Frame RESOLVE_RELATION = new Frame(Catalog.class, "resolveRelation");
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
@@ -87,7 +91,7 @@ public final class CallStack {
 
   /**
    * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code
-   * refreshTable}.
+   * refreshTable}. Looking up the table that a client wants to refresh does not count.
    *
    * @param commands selects the commands to look for, by simple class name
    */
@@ -99,11 +103,15 @@ public final class CallStack {
         type -> type.endsWith("Procedure") || type.endsWith("Catalog") || isCommand.test(type),
         (type, method) ->
             switch (method) {
-              case "refreshTable" -> type.endsWith("Catalog");
+              case "refreshTable" -> type.endsWith("Catalog") && !isResolvingClientsRefresh();
               case "call" -> type.endsWith("Procedure");
               case "run" -> isCommand.test(type);
               default -> false;
             });
+  }
+
+  private static boolean isResolvingClientsRefresh() {
+    return CLIENTS_REFRESH.isOnStack() && RESOLVE_RELATION.isOnStack();
   }
 
   /** Returns whether Delta or Iceberg is running an internal plan, such as a Delta log scan. */

@@ -290,9 +290,9 @@ public final class RequiredRights {
   private void addCode(Object node, Caller caller) {
     // Iceberg's own functions are not user code. They appear in views created by the
     // create_changelog_view procedure.
-    boolean isIcebergObject =
+    boolean isIcebergFunction =
         node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
-    if (!isIcebergObject
+    if (!isIcebergFunction
         && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     }

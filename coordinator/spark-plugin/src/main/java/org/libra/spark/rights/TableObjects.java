@@ -88,7 +88,7 @@ final class TableObjects {
    * metastore only records the user that runs Spark.
    */
   static String owner(CatalogTable table) {
-    return isIcebergObject(table)
+    return isIcebergTableOrView(table)
         ? table.properties().getOrElse(TableCatalog.PROP_OWNER, table::owner)
         : table.owner();
   }
@@ -102,12 +102,12 @@ final class TableObjects {
     // can set the property, and the metastore keeps the old owner when another user replaces the
     // view.
     boolean isCertain =
-        !isIcebergObject(view)
+        !isIcebergTableOrView(view)
             || view.properties().get(TableCatalog.PROP_OWNER).contains(view.owner());
     return isCertain ? view.owner() : null;
   }
 
-  private static boolean isIcebergObject(CatalogTable table) {
+  private static boolean isIcebergTableOrView(CatalogTable table) {
     return table
         .properties()
         .get("table_type")

@@ -35,8 +35,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
  *
  * <p>Spark lists a table's files once, and keeps that FileIndex in the plan. Sessions and temporary
- * views would therefore miss the writes of others. This rule records new lists after analysis, and
- * refreshes stale ones before execution.
+ * views would therefore miss the writes of others. After analysis, this rule records how long each
+ * list is valid. It refreshes stale ones before execution.
  *
  * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
  * no version, as for files read by path, the list is valid only for the request that made it.
