@@ -3,7 +3,8 @@
   The pools that Libra starts with when spark.scheduler.allocation.file is not set.
   The form is Spark's, so the same file serves Spark's own FAIR scheduler; there minShare
   counts cores, here slots (coordinator/spark-plugin/README.md). Beyond Spark's form a pool may have
-  <maxRunning>: the maximum number of its running statements in the whole cluster.
+  <maxRunning>: the maximum number of its running statements in the whole cluster;
+  <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reserves.md).
 
   The cluster keeps its pools: this file adds those that are missing, and a difference is one
   warning. PUT and DELETE /api/v1/pools/{name} change them while Libra runs.
@@ -28,5 +29,7 @@
     <schedulingMode>FAIR</schedulingMode>
     <weight>2</weight>
     <minShare>2</minShare>
+    <reservedSlots>1</reservedSlots>
+    <reservedCores>1</reservedCores>
   </pool>
 </allocations>

@@ -198,6 +198,9 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
             min_share: wanted.min_share,
             scheduling_mode: wanted.scheduling_mode,
             max_running: wanted.max_running,
+            reserved_slots: wanted.reserved_slots,
+            reserved_cores: wanted.reserved_cores,
+            preempt_after_ms: wanted.preempt_after_ms,
             ..present.clone()
         };
         (*present != expected).then_some((wanted, present))

@@ -6,6 +6,7 @@
 import argparse
 import hashlib
 import http.client
+import re
 import sys
 import urllib.request
 from pathlib import Path
@@ -70,6 +71,13 @@ def jars_of(part, home):
     return [(name, checksum) for versions, name, checksum in rows if spark in versions.split(",")]
 
 
+def remove_other_jars(part, folder, wanted):
+    """Removes the jars that a part has for other versions of Spark. An upgrade by pip leaves them there."""
+    for artifact, version in re.findall(rf"^{part} .*:(.+):(.+) ", JARS, re.MULTILINE):
+        if (name := f"{artifact}-{version}.jar") not in wanted:
+            (folder / name).unlink(missing_ok=True)
+
+
 def sha256(path):
     with path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
@@ -113,17 +121,38 @@ def fetch(name, checksum, folder, options):
         new.unlink(missing_ok=True)
 
 
+def find_setting(file, key):
+    """Returns the match of a setting's last line, which counts, or None. Its group 1 is the value."""
+    text = file.read_text("utf-8") if file.exists() else ""
+    # A backslash continues a line.
+    pattern = rf"^[ \t]*{re.escape(key)}(?:[ \t=:]+|$)((?:.*\\\n)*.*?)[ \t]*$"
+    return [None, *re.finditer(pattern, text, re.MULTILINE)][-1]
+
+
+def refuse_second_format(file, parts):
+    key = "spark.sql.catalog.spark_catalog"
+    found = find_setting(file, key)
+    for part, other in [("delta", "iceberg"), ("iceberg", "delta")]:
+        if part in parts and found and SETTINGS[other][key] in found[1]:
+            sys.exit(f"{file} has the settings of {other}. Remove them first, because {part} also replaces Spark's catalog")
+
+
 def configure(conf, part):
-    """Writes the settings of a part. What the operator has set stays as it is."""
+    """Writes the settings of a part. What the operator has set stays, but a list of extensions gets one more."""
     conf.mkdir(exist_ok=True)
-    with open(conf / "spark-defaults.conf", "a+", encoding="utf-8") as file:
-        file.seek(0)
-        lines = {line.replace("=", " ").split()[0]: line for line in file if line.strip(" =\t\n")}
-        for key, value in SETTINGS[part].items():
-            if key not in lines:
-                file.write(f"\n{key} {value}\n")
-            elif value not in lines[key]:
-                print(f"warning: {file.name} sets {key} already; {part} needs {value}", file=sys.stderr)
+    file = conf / "spark-defaults.conf"
+    file.touch()
+    for key, value in SETTINGS[part].items():
+        text, found = file.read_text("utf-8"), find_setting(file, key)
+        if not found:
+            file.write_text(f"{text}\n{key} {value}\n", "utf-8")
+        elif value in found[1]:
+            continue
+        elif key == "spark.sql.extensions":
+            end, separator = found.end(1), "," if found[1] else " "
+            file.write_text(text[:end] + separator + value + text[end:], "utf-8")
+        else:
+            print(f"warning: {file} sets {key} already; {part} needs {value}", file=sys.stderr)
     if part == "s3a":
         site = conf / "core-site.xml"
         rows = "".join(f"  <property><name>{key}</name><value>{value}</value></property>\n" for key, value in S3A.items())
@@ -144,6 +173,7 @@ def main():
     options = parser.parse_args()
     if {"delta", "iceberg"} <= set(options.parts):
         parser.error("delta and iceberg: allowed is one of them, because each replaces Spark's catalog")
+    refuse_second_format(options.home / "conf/spark-defaults.conf", options.parts)
     folder = options.home / "jars"
     wanted = [jar for part in options.parts for jar in jars_of(part, options.home)]
     jars = [fetch(name, checksum, options.cache or folder, options) for name, checksum in wanted]
@@ -151,8 +181,11 @@ def main():
         return
     for jar in jars:
         if not (folder / jar.name).exists():
+            # It may be a link into a cache that is gone.
+            (folder / jar.name).unlink(missing_ok=True)
             (folder / jar.name).symlink_to(jar.absolute())
     for part in options.parts:
+        remove_other_jars(part, folder, {jar.name for jar in jars})
         configure(options.home / "conf", part)
 
 

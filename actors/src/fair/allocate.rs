@@ -2,18 +2,23 @@
 
 use std::cmp::Ordering;
 
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, compare_pools, free_for_pool};
 
-use super::model::{Contender, PoolShare, SchedulingOrder, compare};
+use super::model::{Contender, SchedulingOrder};
 
 /// Assigns up to `free` slots. Returns the statements that get a slot, in the order in which they start. The
 /// pools are compared again before every assignment. `contenders` must be sorted by the name of the pool: between
-/// equal pools, the first one gets the slot.
+/// equal pools, the first one gets the slot. A pool with a reserve must be among them even if it has no candidates.
 pub fn assignments(order: SchedulingOrder, free: u32, contenders: &[Contender]) -> Vec<JobId> {
     let mut given = vec![0_u32; contenders.len()];
     let mut assigned = Vec::new();
-    for _ in 0..free {
-        let open = (0..contenders.len()).filter(|n| next(&contenders[*n], given[*n]).is_some());
+    for free in (1..=free).rev() {
+        let reserve = |n: usize| contenders[n].unused_reserve.saturating_sub(given[n]);
+        let all_reserves = (0..contenders.len()).map(reserve).sum();
+        let open = (0..contenders.len()).filter(|n| {
+            free_for_pool(free, reserve(*n), all_reserves) > 0
+                && next(&contenders[*n], given[*n]).is_some()
+        });
         let first = open.min_by(|a, b| {
             let pool = |n: usize| (&contenders[n], given[n]);
             compare_by(order, pool(*a), pool(*b))
@@ -26,20 +31,6 @@ pub fn assignments(order: SchedulingOrder, free: u32, contenders: &[Contender]) 
         given[pool] += 1;
     }
     assigned
-}
-
-/// Number of slots that each pool gets if no pool ever runs out of waiting statements. The numbers are in the order of
-/// `pools`, which must be sorted by name.
-pub fn shares(slots: u32, pools: &[PoolShare]) -> Vec<u32> {
-    let mut running = vec![0_u32; pools.len()];
-    for _ in 0..slots {
-        let open = (0..pools.len()).filter(|n| pools[*n].room(running[*n]) > 0);
-        let first =
-            open.min_by(|a, b| compare((&pools[*a], running[*a]), (&pools[*b], running[*b])));
-        let Some(pool) = first else { break };
-        running[pool] += 1;
-    }
-    running
 }
 
 /// The statement that the pool would start next, after `given` of its candidates have got a slot. `None` if the
@@ -57,7 +48,7 @@ fn compare_by(order: SchedulingOrder, a: (&Contender, u32), b: (&Contender, u32)
     let oldest =
         |(pool, given): (&Contender, u32)| Some(pool.candidates.get(given as usize)?.oldest);
     match order {
-        SchedulingOrder::Fair => compare((&a.0.share, used(a)), (&b.0.share, used(b))),
+        SchedulingOrder::Fair => compare_pools((&a.0.share, used(a)), (&b.0.share, used(b))),
         SchedulingOrder::Fifo => oldest(a).cmp(&oldest(b)),
     }
 }

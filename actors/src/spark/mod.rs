@@ -45,7 +45,7 @@ pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
-    CatalogObject, GrantAnswer, GrantRequest, Operations, PromiseReport, SparkOperation,
+    CatalogObject, CoreWait, GrantAnswer, GrantRequest, Operations, PromiseReport, SparkOperation,
     StoppedWrite, TableWait, WritePhase,
 };
 pub use pushed_state::{

@@ -63,6 +63,7 @@ const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
 const OBJECT_FEATURE: &str = "catalog-object";
 const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
 const PROMISES_FEATURE: &str = "promises";
+const RESERVES_FEATURE: &str = "reserves";
 const STOPPED_WRITE_FEATURE: &str = "stopped-write";
 
 /// Why Libra refuses a server with an old plug-in, and what an operator can do.
@@ -113,6 +114,13 @@ pub struct SparkOperation {
     /// Number of ended tasks, including the failed ones.
     pub tasks: u64,
     pub failed_tasks: u64,
+    /// How long all its tasks have waited for cores, in ms.
+    pub core_wait_ms: u64,
+    /// Tasks that were killed for another pool, and their time. They count in no other field.
+    pub preempted_tasks: u64,
+    pub preempted_core_ms: u64,
+    /// Set while all its tasks wait for cores.
+    pub core_wait: Option<CoreWait>,
     /// The table that the operation waits for, because other operations are writing to the table.
     pub waits_for: Option<TableWait>,
     /// Names of the tables and views that the operation has read and changed.
@@ -164,6 +172,16 @@ pub struct CatalogObject {
     pub owners: Vec<GrantMessage>,
 }
 
+/// Why an operation has no core.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CoreWait {
+    /// Ids of the operations that hold the most cores.
+    pub holders: Vec<String>,
+    /// The kinds of work that preemption would have to kill, but must not.
+    pub spared_work: Vec<String>,
+}
+
 /// A table that an operation waits for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableWait {
@@ -209,6 +227,14 @@ impl Client {
     /// When Spark gives no answer in time.
     pub async fn takes_locks(&self) -> Result<bool, SparkError> {
         self.has_feature(LOCKS_FEATURE).await
+    }
+
+    /// Whether the plug-in reserves cores and preempts tasks.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn reserves_cores(&self) -> Result<bool, SparkError> {
+        self.has_feature(RESERVES_FEATURE).await
     }
 
     /// Whether Spark has a plug-in that locks only in files.
@@ -568,7 +594,7 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE],
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE],
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
                 MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
@@ -606,6 +632,8 @@ mod tests {
                 name: "etl".to_owned(),
                 weight: 1,
                 min_share: 2,
+                reserved_cores: 1,
+                preempt_after_ms: Some(500),
                 scheduling_mode: SchedulingMode::Fair,
             }],
             rights: PushedRights {

@@ -41,6 +41,9 @@ pub struct PushedPool {
     /// Guaranteed number of cores.
     pub min_share: u32,
     pub scheduling_mode: SchedulingMode,
+    pub reserved_cores: u32,
+    /// `None` = never.
+    pub preempt_after_ms: Option<u32>,
 }
 
 /// What the plug-in must know before it runs a statement.
@@ -49,7 +52,8 @@ pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
     pub rights: PushedRights,
-    /// `None` until all nodes know locks. It travels with each statement, because clusters can share a server.
+    /// Where statements take their locks; `None` during an upgrade from a build without locks in the registry. Each
+    /// statement carries this in a header, because several clusters can share a Spark server.
     #[serde(skip)]
     pub locks: Option<LockPlace>,
 }
@@ -58,7 +62,7 @@ pub struct PushedState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockPlace {
     pub registry_id: String,
-    /// Whether it takes them in files too.
+    /// Whether lock files are used beside the registry, so that older plug-ins see the locks.
     pub has_files: bool,
 }
 

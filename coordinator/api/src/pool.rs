@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::Timestamp;
 
 /// A pool: a group of statements that shares Spark's slots with other pools.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
     /// The pool's name.
@@ -36,6 +36,15 @@ pub struct Pool {
     /// fails with `LIBRA_LIMIT_EXCEEDED`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_read_bytes: Option<u64>,
+    /// Number of slots of each Spark server that no other pool takes.
+    #[serde(default)]
+    pub reserved_slots: u32,
+    /// Number of cores of each Spark server that no other pool takes.
+    #[serde(default)]
+    pub reserved_cores: u32,
+    /// How long the pool waits for cores before tasks of other pools are killed; missing if they never are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preempt_after_seconds: Option<f64>,
     /// The users who may use the pool. If no user and no group is listed, everybody may. Only administrators and
     /// viewers see the lists of users and groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -56,6 +65,9 @@ pub struct Pool {
     pub queued: u64,
     /// Number of running statements in the pool.
     pub running: u64,
+    /// Number of running statements whose tasks all wait for cores; missing if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_for_core: Option<u64>,
     /// Start time of the running statement that started first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_since: Option<Timestamp>,
@@ -70,7 +82,7 @@ pub struct PoolList {
 
 impl Pool {
     /// Converts a pool's registry record. `queued` and `running` say how many of its statements are queued and
-    /// running. [`Self::running_since`] stays `None`.
+    /// running. [`Self::running_since`] and [`Self::waiting_for_core`] stay `None`.
     pub fn of(record: &PoolRecord, queued: u64, running: u64) -> Self {
         let open_to = record.open_to.clone().unwrap_or_default();
         let default_for = record.default_for.clone().unwrap_or_default();
@@ -87,6 +99,9 @@ impl Pool {
             max_running: (record.max_running != 0).then_some(record.max_running),
             max_run_seconds: (record.max_run_seconds != 0).then_some(record.max_run_seconds),
             max_read_bytes: (record.max_read_bytes != 0).then_some(record.max_read_bytes),
+            reserved_slots: record.reserved_slots,
+            reserved_cores: record.reserved_cores,
+            preempt_after_seconds: record.preempt_after_seconds(),
             users: open_to.users,
             groups: open_to.groups,
             default_for_users: default_for.users,
@@ -95,6 +110,7 @@ impl Pool {
             queued,
             running,
             running_since: None,
+            waiting_for_core: None,
         }
     }
 }

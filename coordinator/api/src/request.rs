@@ -144,6 +144,17 @@ pub struct PutPoolRequest {
     #[schema(minimum = 1, maximum = 9007199254740992_i64)]
     #[serde(default, deserialize_with = "whole_opt")]
     pub max_read_bytes: Option<u64>,
+    /// Number of slots of each Spark server that no other pool takes; by default 0, but 1 for `interactive`.
+    #[schema(maximum = 1000000)]
+    #[serde(default, deserialize_with = "whole_opt")]
+    pub reserved_slots: Option<u64>,
+    /// The same for cores. Needs Libra's plug-in in Spark.
+    #[schema(maximum = 1000000)]
+    #[serde(default, deserialize_with = "whole_opt")]
+    pub reserved_cores: Option<u64>,
+    /// How long the pool waits for cores before tasks of other pools are killed; never by default.
+    #[schema(minimum = 0, maximum = 1000000)]
+    pub preempt_after_seconds: Option<f64>,
     /// The users who may use the pool. If no user and no group is listed, everybody may. A missing list stays as it is.
     #[schema(
         example = json!(["alice"]),
@@ -175,6 +186,13 @@ pub struct PutPoolRequest {
     pub default_for_groups: Option<Vec<String>>,
 }
 
+/// Tells `null` from a missing field.
+fn number_or_null<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<f64>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
+}
+
 /// Request body that changes a pool. Settings whose fields are missing stay the same.
 #[derive(Debug, Clone, Default, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -202,6 +220,18 @@ pub struct ChangePoolRequest {
     #[schema(value_type = Option<u64>, minimum = 1, maximum = 9007199254740992_i64)]
     #[serde(deserialize_with = "whole_or_null")]
     pub max_read_bytes: Option<Option<u64>>,
+    /// Number of slots of each Spark server that no other pool takes; `null` restores the default.
+    #[schema(value_type = Option<u64>, maximum = 1000000)]
+    #[serde(deserialize_with = "whole_or_null")]
+    pub reserved_slots: Option<Option<u64>>,
+    /// The same for cores. Needs Libra's plug-in in Spark.
+    #[schema(value_type = Option<u64>, maximum = 1000000)]
+    #[serde(deserialize_with = "whole_or_null")]
+    pub reserved_cores: Option<Option<u64>>,
+    /// How long the pool waits for cores before tasks of other pools are killed; `null` means never.
+    #[schema(value_type = Option<f64>, minimum = 0, maximum = 1000000)]
+    #[serde(deserialize_with = "number_or_null")]
+    pub preempt_after_seconds: Option<Option<f64>>,
     /// The users who may use the pool. If no user and no group is listed, everybody may.
     #[schema(
         example = json!(["alice"]),

@@ -117,7 +117,7 @@ pub struct WaitingFor {
     /// `session-starting`: the statement's session has no Spark session yet. `spark-unreachable`: Spark does not
     /// answer. `table`: the statement runs, and needs a table that other statements write. `spark-busy`: Spark still
     /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
-    /// statements run in order.
+    /// statements run in order. `core`: the statement runs, but all its tasks wait for cores.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -132,7 +132,7 @@ pub struct WaitingFor {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub job_ids: Vec<String>,
     /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps. With
-    /// `table`: which server or batch has the lock.
+    /// `table`: which server or batch has the lock. With `core`: why preemption spares the tasks that hold the cores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -22,6 +22,15 @@ pub struct Usage {
     pub tasks: u64,
     /// Number of failed tasks.
     pub failed_tasks: u64,
+    /// The time in which all tasks have waited for cores, in seconds.
+    #[serde(default)]
+    pub core_wait_seconds: f64,
+    /// Number of tasks that were killed for another pool. They count neither as tasks nor as failed ones.
+    #[serde(default)]
+    pub preempted_tasks: u64,
+    /// The core time of those tasks, in seconds. It is not part of `coreSeconds`.
+    #[serde(default)]
+    pub preempted_core_seconds: f64,
 }
 
 impl From<registry::Usage> for Usage {
@@ -34,6 +43,9 @@ impl From<registry::Usage> for Usage {
             spill_bytes: usage.spill_bytes,
             tasks: usage.tasks,
             failed_tasks: usage.failed_tasks,
+            core_wait_seconds: usage.core_wait_ms as f64 / 1_000.0,
+            preempted_tasks: usage.preempted_tasks,
+            preempted_core_seconds: usage.preempted_core_ms as f64 / 1_000.0,
         }
     }
 }
@@ -48,6 +60,8 @@ impl From<Usage> for registry::Usage {
             spill_bytes: usage.spill_bytes,
             tasks: usage.tasks,
             failed_tasks: usage.failed_tasks,
+            // Only batches report their own usage, and they share their cores with nobody.
+            ..Self::default()
         }
     }
 }

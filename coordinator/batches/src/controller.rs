@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::fair::model::{PoolShare, SchedulingOrder};
+use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
-use libra_proto::types::BatchId;
+use libra_proto::types::{BatchId, PoolShare};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, NodeIdentity, RaftRegistry};
 use tokio::sync::Mutex;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use libra_actors::fair::allocate::assignments;
-use libra_actors::fair::model::{Candidate, Contender, PoolShare, SchedulingOrder};
+use libra_actors::fair::model::{Candidate, Contender, SchedulingOrder};
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
-use libra_proto::types::{BatchId, JobId};
+use libra_proto::types::{BatchId, JobId, PoolShare};
 use libra_service::batch_application_id;
 
 use super::target::{DriverState, ListedDriver, mebibytes};
@@ -181,6 +181,7 @@ pub(crate) fn next_launches<'a>(
         let contender = contenders.entry(&batch.pool).or_insert_with(|| Contender {
             share: share_of(pools, &batch.pool),
             running: 0,
+            unused_reserve: 0,
             candidates: Vec::new(),
         });
         let is_queued = batch.state() == BatchState::Queued;

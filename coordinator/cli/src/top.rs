@@ -14,6 +14,7 @@ use libra_api::{
     running_summary,
 };
 use libra_proto::admin::NodeState;
+use libra_proto::admin::WaitReason;
 use serde::Serialize;
 
 use super::EXIT_FAILED;
@@ -159,7 +160,11 @@ fn running_statement(statement: &Statement, now: DateTime<Utc>) -> Fields {
         "reconnecting".to_owned()
     } else if let Some(waiting_for) = &statement.waiting_for {
         let first = waiting_for.job_ids.first();
-        format!("waits for {}", first.map_or("a table", String::as_str))
+        match (waiting_for.reason, first) {
+            (WaitReason::Core, Some(job)) => format!("waits for a core of {job}"),
+            (_, Some(job)) => format!("waits for {job}"),
+            (reason, None) => format!("waits for a {}", json_name(reason)),
+        }
     } else {
         let progress = statement.progress;
         or_empty(progress.map(|it| format!("{}/{}", it.completed_tasks, it.total_tasks)))

@@ -99,6 +99,9 @@ mod tests {
             spill_bytes: 0,
             tasks: 640,
             failed_tasks: 1,
+            core_wait_seconds: 0.0,
+            preempted_tasks: 0,
+            preempted_core_seconds: 0.0,
         };
         let sum = UsageSum {
             name: "nightly".to_owned(),

@@ -1,5 +1,5 @@
 //! Reads pools in the format of Spark's `fairscheduler.xml`, with Spark's defaults: schedulingMode FIFO,
-//! weight 1, minShare 0. In addition, a pool may have `<maxRunning>`, which Spark ignores.
+//! weight 1, minShare 0. In addition, a pool may have a limit, reserves and preemption, which Spark ignores.
 //!
 //! **Invariant:** if Spark would replace an invalid value with a default, Libra refuses the file instead, so that
 //! operators find mistakes at the start and not under load. Parts that Spark never reads only cause a warning.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use libra_proto::registry::{PoolRecord, SchedulingMode};
-use libra_proto::types::PoolName;
+use libra_proto::types::{PREEMPT_AFTER_ALLOWED, PoolName, default_reserve, preempt_after_ms};
 use roxmltree::{Document, Node};
 
 use super::binder::shorten;
@@ -20,11 +20,19 @@ use super::parse::{scheduling_mode, whole};
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of pools in a file.
 const MAX_POOLS: usize = 1_000;
-/// Maximum value of weight, minShare and maxRunning.
+/// Maximum value of each whole number.
 const MAX_NUMBER: u32 = 1_000_000;
 /// Maximum number of ignored parts that a warning lists.
 const MAX_NAMED: usize = 10;
-const POOL_ELEMENTS: [&str; 4] = ["schedulingMode", "weight", "minShare", "maxRunning"];
+const POOL_ELEMENTS: [&str; 7] = [
+    "schedulingMode",
+    "weight",
+    "minShare",
+    "maxRunning",
+    "reservedSlots",
+    "reservedCores",
+    "preemptAfterSeconds",
+];
 /// Elements that only files of Hadoop YARN's fair scheduler have.
 const YARN_ELEMENTS: [&str; 7] = [
     "user",
@@ -265,6 +273,8 @@ fn ignored_parts(ignored: &BTreeMap<String, u64>) -> Option<String> {
 
 fn spark_pool(name: String, scheduling_mode: SchedulingMode) -> PoolRecord {
     PoolRecord {
+        reserved_slots: default_reserve(&name),
+        reserved_cores: default_reserve(&name),
         name,
         weight: 1,
         scheduling_mode: scheduling_mode.into(),
@@ -278,6 +288,11 @@ fn set(pool: &mut PoolRecord, name: &str, text: &str) -> Result<(), String> {
         "schedulingMode" => scheduling_mode(text).map(|mode| pool.scheduling_mode = mode.into()),
         "weight" => number(1).map(|n| pool.weight = n),
         "minShare" => number(0).map(|n| pool.min_share = n),
+        "reservedSlots" => number(0).map(|n| pool.reserved_slots = n),
+        "reservedCores" => number(0).map(|n| pool.reserved_cores = n),
+        "preemptAfterSeconds" => (text.parse().ok().and_then(preempt_after_ms))
+            .map(|ms| pool.preempt_after_ms = Some(ms))
+            .ok_or_else(|| PREEMPT_AFTER_ALLOWED.to_owned()),
         _ => number(1).map(|n| pool.max_running = n),
     };
     bound.map_err(|allowed| {

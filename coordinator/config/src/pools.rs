@@ -1,6 +1,7 @@
 //! The pools of a new cluster without an allocation file.
 
 use libra_proto::registry::{PoolRecord, SchedulingMode};
+use libra_proto::types::default_reserve;
 
 /// Name, weight and minShare of each default pool. All of these pools are FAIR, and have no limit for running
 /// statements.
@@ -20,6 +21,8 @@ pub fn default_pools() -> Vec<PoolRecord> {
             weight: *weight,
             min_share: *min_share,
             scheduling_mode: SchedulingMode::Fair.into(),
+            reserved_slots: default_reserve(name),
+            reserved_cores: default_reserve(name),
             ..PoolRecord::default()
         })
         .collect()

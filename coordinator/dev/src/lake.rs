@@ -23,6 +23,7 @@ use crate::{Stop, say, watchdog};
 
 const SCRIPT: &str = include_str!("../../../deploy/spark/lake.py");
 const WAREHOUSE_KEY: &str = "spark.sql.warehouse.dir";
+pub(crate) const EXTENSIONS_KEY: &str = "spark.sql.extensions";
 /// Coordinators pass `HADOOP_*` on to their drivers, but not `AWS_*`. So [`environment`] gives these variables that
 /// prefix, and this `spark-env.sh` takes it away.
 const SPARK_ENV: &str =
@@ -79,6 +80,8 @@ pub(crate) fn prepare(
     link_home(&pyspark.home, &home, &defaults)
         .with_context(|| format!("cannot write to {}", home.display()))?;
     run_script(&home, &[], options, stop)?;
+    let written = fs::read_to_string(home.join("conf/spark-defaults.conf"))?;
+    add_extension(&mut settings.conf, &written);
     if let Some(warehouse) = &options.warehouse {
         let listing = list(&home, warehouse, stop)?;
         for table in examples {
@@ -94,6 +97,22 @@ pub(crate) fn prepare(
         fs::write(data.join(MADE_WITH), describe(options))?;
     }
     Ok(Pyspark { home, ..pyspark })
+}
+
+/// Appends the extension in `defaults` to those of the user. Otherwise the user's setting would replace it.
+fn add_extension(conf: &mut [(String, String)], defaults: &str) {
+    let needed = defaults
+        .lines()
+        .find_map(|it| it.strip_prefix(EXTENSIONS_KEY));
+    if let Some(needed) = needed.map(str::trim)
+        && let Some((_, list)) = conf.iter_mut().find(|(key, _)| key == EXTENSIONS_KEY)
+        && !list.split(',').any(|it| it.trim() == needed)
+    {
+        if !list.is_empty() {
+            list.push(',');
+        }
+        list.push_str(needed);
+    }
 }
 
 /// Changes the environment of a coordinator, so that its drivers find the settings and the store.
@@ -293,6 +312,27 @@ mod tests {
         assert_eq!(fs::read_dir(&cache).unwrap().count(), 0);
         fs::rename(jar, cache.join(jar.file_name().unwrap())).unwrap();
         assert_eq!(error(), missing);
+    }
+
+    #[test]
+    fn a_spark_with_one_format_does_not_get_the_other() {
+        let folder = TempDir::new().unwrap();
+        let conf = folder.path().join("4.1.4/conf");
+        fs::create_dir_all(&conf).unwrap();
+        let line = "spark.sql.catalog.spark_catalog org.apache.iceberg.spark.SparkSessionCatalog";
+        fs::write(conf.join("spark-defaults.conf"), line).unwrap();
+        let error = |format: &str| script_error(folder.path(), "4.1.4", &[format]);
+        assert!(error("--table-format=delta").contains("has the settings of iceberg"));
+        assert!(error("--table-format=iceberg").starts_with("cannot download"));
+    }
+
+    #[test]
+    fn the_formats_extension_is_added_once_to_those_of_the_user() {
+        for (given, wanted) in [("a.B", "a.B,c.D"), ("", "c.D"), ("a.B, c.D", "a.B, c.D")] {
+            let mut conf = [(EXTENSIONS_KEY.to_owned(), given.to_owned())];
+            add_extension(&mut conf, "spark.a 1\n\nspark.sql.extensions c.D\n");
+            assert_eq!(conf[0].1, wanted);
+        }
     }
 
     #[test]

@@ -84,6 +84,12 @@ impl Nodes {
                     set(&format!("libra.cluster.peers.{peer}"), address);
                 }
             }
+            // Batches and applications need the extension of the table format too.
+            for (key, value) in &settings.conf {
+                if options.table_format.is_some() && key == crate::lake::EXTENSIONS_KEY {
+                    set(&format!("spark.config.{key}"), value.clone());
+                }
+            }
             let sets_level = |setting: &std::ffi::OsString| {
                 setting.to_string_lossy().starts_with("libra.log.level=")
             };

@@ -180,11 +180,12 @@ fn conf(
     ui_port: u16,
     plugin: Option<&Path>,
 ) -> BTreeMap<String, String> {
-    let cores = std::thread::available_parallelism().map_or(MIN_CORES, usize::from);
+    let cores = std::thread::available_parallelism()
+        .map_or(MIN_CORES, usize::from)
+        .max(MIN_CORES);
     let has_much_memory = machine::available_memory().is_some_and(|bytes| bytes >= MUCH_MEMORY);
     let path = |name: &str| folder.join(name).display().to_string();
     let defaults = [
-        ("spark.master", format!("local[{}]", cores.max(MIN_CORES))),
         ("spark.app.name", "libra dev".to_owned()),
         (
             "spark.driver.memory",
@@ -208,6 +209,12 @@ fn conf(
     let mut conf: BTreeMap<_, _> = defaults.into_iter().map(owned).collect();
     conf.extend(settings.catalog.iter().cloned());
     conf.extend(settings.conf.iter().cloned());
+    if !conf.contains_key("spark.master") {
+        // The extra task slot is the reserve of the pool `interactive`. So no real core stays idle.
+        conf.insert("spark.master".to_owned(), format!("local[{}]", cores + 1));
+        conf.entry("spark.default.parallelism".to_owned())
+            .or_insert_with(|| cores.to_string());
+    }
     conf.extend(fixed.into_iter().map(owned));
     if plugin.is_none() {
         // Without the plug-in, nothing would refresh the file lists that sessions cache.
@@ -288,9 +295,17 @@ mod tests {
             Some(Path::new("/p.jar")),
         );
         assert_eq!(conf["spark.master"], "local[7]");
+        assert_eq!(conf.get("spark.default.parallelism"), None);
         assert_eq!(conf["spark.driver.bindAddress"], "127.0.0.1");
         assert_eq!(conf["spark.driver.extraClassPath"], "/p.jar");
         assert_eq!(conf[classes], "a.B,org.libra.spark.LibraInterceptor");
+    }
+
+    #[test]
+    fn spark_gets_a_task_slot_for_the_reserve() {
+        let conf = conf(&with(&[]), Path::new("/data/spark"), 1, 2, None);
+        let cores: usize = conf["spark.default.parallelism"].parse().unwrap();
+        assert_eq!(conf["spark.master"], format!("local[{}]", cores + 1));
     }
 
     #[test]

@@ -69,8 +69,8 @@ impl EventLog {
             node,
             events,
             session_events,
+            pools: PoolMetrics::new(metrics, service.clone())?,
             service,
-            pools: PoolMetrics::new(metrics, handle.clone())?,
             handle,
         })
     }
@@ -291,6 +291,9 @@ impl EventLog {
                     max_running,
                     max_run_seconds,
                     max_read_bytes,
+                    reserved_slots = it.reserved_slots,
+                    reserved_cores = it.reserved_cores,
+                    preempt_after_ms = it.preempt_after_ms,
                     paused,
                     term,
                     log_index,

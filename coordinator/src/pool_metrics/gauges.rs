@@ -1,20 +1,21 @@
 //! Gauges of pools, read from the registry when Prometheus asks for them.
 
-use libra_actors::fair::allocate::shares;
-use libra_actors::fair::model::{PoolShare, SchedulingOrder};
+use libra_actors::fair::model::SchedulingOrder;
 use libra_proto::registry::PoolRecord;
-use libra_raft::Handle;
+use libra_proto::types::{PoolShare, shares};
 use libra_raft::registry::Registry;
+use libra_service::BackgroundService;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts};
 
 /// The gauges of all pools.
 pub(super) struct PoolGauges {
-    registry: Handle,
+    service: BackgroundService,
     running: IntGaugeVec,
     queued: IntGaugeVec,
     share: IntGaugeVec,
+    waiting_for_core: IntGaugeVec,
 }
 
 /// The current values of a pool.
@@ -29,10 +30,14 @@ struct PoolValues {
 }
 
 impl PoolGauges {
-    pub(super) fn new(registry: Handle) -> Result<Self, prometheus::Error> {
+    pub(super) fn new(service: BackgroundService) -> Result<Self, prometheus::Error> {
         let gauge = |name: &str, help: &str| IntGaugeVec::new(Opts::new(name, help), &["pool"]);
         Ok(Self {
-            registry,
+            service,
+            waiting_for_core: gauge(
+                "libra_pool_waiting_for_core",
+                "Running statements of the pool whose tasks all wait for cores, whole cluster",
+            )?,
             running: gauge(
                 "libra_pool_running",
                 "Running statements of the pool, whole cluster",
@@ -51,23 +56,38 @@ impl PoolGauges {
 
 impl Collector for PoolGauges {
     fn desc(&self) -> Vec<&Desc> {
-        let gauges = [&self.running, &self.queued, &self.share];
+        let gauges = [
+            &self.running,
+            &self.queued,
+            &self.share,
+            &self.waiting_for_core,
+        ];
         gauges.into_iter().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let gauges = [&self.running, &self.queued, &self.share];
+        let gauges = [
+            &self.running,
+            &self.queued,
+            &self.share,
+            &self.waiting_for_core,
+        ];
         for gauge in gauges {
             // Removes the values of deleted pools.
             gauge.reset();
         }
-        for pool in self.registry.view(read) {
+        let waiting = self.service.statements_waiting_for_core();
+        for pool in self.service.view(read) {
             let set = |gauge: &IntGaugeVec, value: u64| {
                 let value = i64::try_from(value).unwrap_or(i64::MAX);
                 gauge.with_label_values(&[&pool.name]).set(value);
             };
             set(&self.running, pool.running);
             set(&self.queued, pool.queued);
+            set(
+                &self.waiting_for_core,
+                waiting.get(&pool.name).copied().unwrap_or(0),
+            );
             if let Some(share) = pool.share {
                 set(&self.share, share.into());
             }
@@ -79,7 +99,7 @@ impl Collector for PoolGauges {
 fn read(registry: &Registry) -> Vec<PoolValues> {
     let settings = registry.settings().copied().unwrap_or_default();
     let pools: Vec<&PoolRecord> = registry.pools().collect();
-    let terms: Vec<PoolShare> = pools.iter().map(|pool| terms(pool)).collect();
+    let terms: Vec<PoolShare> = pools.iter().copied().map(PoolShare::from).collect();
     let shares = match SchedulingOrder::from(settings.scheduler_mode()) {
         SchedulingOrder::Fair => shares(settings.slots, &terms)
             .into_iter()
@@ -97,14 +117,6 @@ fn read(registry: &Registry) -> Vec<PoolValues> {
         }
     };
     pools.into_iter().zip(shares).map(values).collect()
-}
-
-fn terms(pool: &PoolRecord) -> PoolShare {
-    PoolShare {
-        weight: pool.weight,
-        min_share: pool.min_share,
-        max_running: (pool.max_running != 0).then_some(pool.max_running),
-    }
 }
 
 #[cfg(test)]

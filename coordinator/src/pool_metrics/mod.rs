@@ -14,7 +14,7 @@ use std::time::Duration;
 use libra_proto::events::event::Kind;
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::ErrorClass;
-use libra_raft::Handle;
+use libra_service::BackgroundService;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry};
 
 use gauges::PoolGauges;
@@ -41,7 +41,10 @@ pub(crate) struct PoolMetrics {
 
 impl PoolMetrics {
     /// Creates and registers the metrics, including the gauges, which read the registry.
-    pub(crate) fn new(metrics: &Registry, handle: Handle) -> Result<Self, prometheus::Error> {
+    pub(crate) fn new(
+        metrics: &Registry,
+        service: BackgroundService,
+    ) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
             metrics.register(Box::new(counter.clone()))?;
@@ -62,7 +65,7 @@ impl PoolMetrics {
             let _ = failed.with_label_values(&[class.name()]);
         }
         let _ = failed.with_label_values(&[SPARK_ERROR]);
-        metrics.register(Box::new(PoolGauges::new(handle)?))?;
+        metrics.register(Box::new(PoolGauges::new(service)?))?;
         Ok(Self {
             submitted: counter(
                 "libra_pool_submitted_total",

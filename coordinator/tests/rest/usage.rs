@@ -29,6 +29,9 @@ async fn end(node: &TestNode, jobs: u64) {
             core_ms: job * 1_500,
             read_bytes: 10,
             tasks: 2,
+            core_wait_ms: 250,
+            preempted_tasks: 1,
+            preempted_core_ms: 500,
             ..Usage::default()
         }),
         ..StatementUsage::default()
@@ -49,7 +52,7 @@ async fn usage_is_summed_up_as_json_and_csv() {
     let statement = node.client.get("/api/v1/statements/job-1").await.json;
     let expected = json!({
         "coreSeconds": 1.5, "readBytes": 10, "writtenBytes": 0, "shuffleBytes": 0, "spillBytes": 0,
-        "tasks": 2, "failedTasks": 0,
+        "tasks": 2, "failedTasks": 0, "coreWaitSeconds": 0.25, "preemptedTasks": 1, "preemptedCoreSeconds": 0.5,
     });
     assert_eq!(statement["usage"], expected);
     node.retire_all().await;
@@ -79,10 +82,10 @@ async fn usage_is_summed_up_as_json_and_csv() {
     let csv = [("accept", "text/csv")];
     let csv = node.client.get_with("/api/v1/usage?by=tag", &csv).await;
     let lines = [
-        "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks",
-        "all,2,4.5,20,0,0,0,4,0",
-        "\"a,b\",1,3.0,10,0,0,0,2,0",
-        "nightly,1,1.5,10,0,0,0,2,0",
+        "name,statements,coreSeconds,readBytes,writtenBytes,shuffleBytes,spillBytes,tasks,failedTasks,coreWaitSeconds,preemptedTasks,preemptedCoreSeconds",
+        "all,2,4.5,20,0,0,0,4,0,0.5,2,1.0",
+        "\"a,b\",1,3.0,10,0,0,0,2,0,0.25,1,0.5",
+        "nightly,1,1.5,10,0,0,0,2,0,0.25,1,0.5",
         "",
     ];
     assert_eq!(csv.text(), lines.join("\r\n"));

@@ -19,6 +19,8 @@ pub struct PoolDemand {
     pub running: u32,
     /// Number of the pool's queued statements that may start as soon as they get a slot.
     pub eligible: u32,
+    /// Number of slots that are kept free for the pool.
+    pub unused_reserve: u32,
 }
 
 /// The slots of one endpoint, and the demand of all pools for them.
@@ -30,7 +32,7 @@ pub struct EndpointDemand {
     pub taken: u32,
     /// The order in which the pools get slots.
     pub order: SchedulingMode,
-    /// The pools with statements on this endpoint, sorted by name.
+    /// The pools with statements or a reserve on this endpoint, sorted by name.
     pub pools: Vec<PoolDemand>,
 }
 

@@ -30,20 +30,22 @@ impl Registry {
         found.map_or(0, |endpoint| endpoint.taken)
     }
 
-    /// The demand for slots of an endpoint: the pools with statements on it, and the number of slots in use.
+    /// The demand for slots of an endpoint: the pools with statements or a reserve on it, and the number of slots in use.
     pub fn demand(&self, endpoint: &str) -> EndpointDemand {
         let order = self.records.settings.map(|s| s.scheduler_mode());
         let found = self.index.endpoints.get(endpoint);
-        let pools = found.into_iter().flat_map(|endpoint| &endpoint.pools);
+        let (reserves, idle) = (self.unused_reserves(endpoint), PoolUsage::default());
+        let pools = self.pools().filter_map(|pool| {
+            let reserve = reserves.get(pool.name.as_str()).copied();
+            let usage = found.and_then(|endpoint| endpoint.pools.get(&pool.name));
+            let usage = usage.or(reserve.map(|_| &idle))?;
+            Some(self.pool_demand(endpoint, pool, usage, reserve.unwrap_or(0)))
+        });
         EndpointDemand {
             slots: self.slots_of(endpoint),
             taken: found.map_or(0, |endpoint| endpoint.taken),
             order: order.unwrap_or_default(),
-            pools: pools
-                .filter_map(|(pool, usage)| {
-                    Some(self.pool_demand(endpoint, self.pool(pool)?, usage))
-                })
-                .collect(),
+            pools: pools.collect(),
         }
     }
 
@@ -147,10 +149,7 @@ impl Registry {
             .pool(pool)
             .map_or(0, |limits| self.room_in_pool(endpoint, limits));
         let room = room.min(self.unclaimed_room(pool).unwrap_or(u32::MAX));
-        room.min(
-            self.slots_of(endpoint)
-                .saturating_sub(self.slots_taken(endpoint)),
-        )
+        room.min(self.free_slots(endpoint, pool))
     }
 
     /// Whether the endpoint and the pool have a free slot for another statement.
@@ -163,19 +162,17 @@ impl Registry {
         if safety::is_off(Safety::SlotReferee) {
             return true;
         }
-        self.slots_taken(endpoint) < self.slots_of(endpoint)
-            && self.room_in_pool(endpoint, limits) > 0
+        self.free_slots(endpoint, pool) > 0 && self.room_in_pool(endpoint, limits) > 0
     }
 
-    /// Whether a queued statement waits only for a free slot on the endpoint. New statements must be queued behind such
+    /// Whether a queued statement could take a free slot of the endpoint now. New statements must be queued behind such
     /// a statement.
     pub(super) fn has_waiting(&self, endpoint: &str) -> bool {
         self.index.endpoints.get(endpoint).is_some_and(|found| {
-            found.pools.iter().any(|(pool, usage)| {
-                let limits = self.records.pools.get(pool);
-                !usage.eligible.is_empty()
-                    && limits.is_some_and(|limits| self.room_in_pool(endpoint, limits) > 0)
-            })
+            found
+                .pools
+                .iter()
+                .any(|(pool, usage)| !usage.eligible.is_empty() && self.has_room(endpoint, pool))
         })
     }
 
@@ -192,7 +189,13 @@ impl Registry {
     }
 
     /// The demand of a pool on the endpoint. If the pool is paused, none of its statements can start.
-    fn pool_demand(&self, endpoint: &str, pool: &PoolRecord, usage: &PoolUsage) -> PoolDemand {
+    fn pool_demand(
+        &self,
+        endpoint: &str,
+        pool: &PoolRecord,
+        usage: &PoolUsage,
+        unused_reserve: u32,
+    ) -> PoolDemand {
         let eligible = if pool.paused { 0 } else { usage.eligible.len() };
         let max_running = if self.has_cluster_limit(pool) {
             Some(
@@ -210,6 +213,7 @@ impl Registry {
             max_running,
             order: pool.scheduling_mode(),
             running: usage.taken,
+            unused_reserve,
             eligible: u32::try_from(eligible).unwrap_or(u32::MAX),
         }
     }

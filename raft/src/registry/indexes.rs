@@ -42,6 +42,8 @@ pub(super) struct SessionJobs {
 pub(super) struct PoolUsage {
     /// Number of slots in use by running statements and clean-ups.
     pub(super) taken: u32,
+    /// Running statements that hold a slot.
+    pub(super) running: BTreeSet<JobId>,
     /// Waiting statements that can start as soon as they get a slot.
     pub(super) eligible: BTreeSet<JobId>,
 }
@@ -218,6 +220,9 @@ impl Indexes {
                 if holds_slot(statement) {
                     self.with_pool(&statement.pool, |pool| count(&mut pool.running, 1, present));
                     self.mark_slot(&statement.endpoint, &statement.pool, present);
+                    self.with_usage(&statement.endpoint, &statement.pool, |_, usage| {
+                        put(&mut usage.running, job, present);
+                    });
                     self.with_share(statement, |share| count(&mut share.running, 1, present));
                 }
                 if is_streaming(statement) {

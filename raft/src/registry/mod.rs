@@ -24,6 +24,7 @@ mod placement;
 mod pool_limits;
 mod queries;
 mod records;
+mod reserves;
 mod retention;
 mod revive;
 mod snapshot;

@@ -163,9 +163,7 @@ impl Registry {
     /// there. Otherwise the other endpoints could always take the room before one of its slots is free.
     fn claims<'a>(&'a self, pool: &'a PoolRecord) -> Vec<Claim<'a>> {
         let claim = |(endpoint, usage): (&'a str, &'a PoolUsage)| {
-            let free = self
-                .slots_of(endpoint)
-                .saturating_sub(self.slots_taken(endpoint));
+            let free = self.free_slots(endpoint, &pool.name);
             let max = free.max(u32::from(usage.taken == 0));
             let max = max.min(self.room_in_pool(endpoint, pool));
             Claim {

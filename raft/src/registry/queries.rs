@@ -289,7 +289,7 @@ impl Registry {
     }
 
     /// All running statements, in no particular order.
-    pub(super) fn running_statements(&self) -> impl Iterator<Item = &Arc<StatementRecord>> {
+    pub fn running_statements(&self) -> impl Iterator<Item = &Arc<StatementRecord>> {
         let sessions = self.index.sessions.values();
         sessions.flat_map(|jobs| self.statements_of(Some(&jobs.running)))
     }

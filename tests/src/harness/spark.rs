@@ -62,7 +62,7 @@ pub struct SparkBuilder {
 
 impl SparkBuilder {
     /// Sets the master to `local[cores]`. For statements that only sleep, this may be more than the
-    /// machine has.
+    /// machine has. With the plug-in, one of them is reserved for `interactive`.
     #[must_use]
     pub fn cores(self, cores: u32) -> Self {
         self.master(&format!("local[{cores}]"))
@@ -80,6 +80,28 @@ impl SparkBuilder {
     pub fn conf(mut self, key: &str, value: &str) -> Self {
         self.confs.push((key.to_owned(), value.to_owned()));
         self
+    }
+
+    /// Adds the settings of our image for tasks and executors, with the task reaper.
+    #[must_use]
+    pub fn with_shipped_task_settings(self) -> Self {
+        let lines = include_str!("../../../deploy/spark/spark-defaults.conf").lines();
+        let prefixes = ["spark.task.", "spark.stage.", "spark.executor."];
+        let lines = lines.filter(|line| prefixes.iter().any(|it| line.starts_with(it)));
+        let settings = lines.filter_map(|line| line.split_once(' '));
+        settings.fold(self, |spark, (key, value)| spark.conf(key, value.trim()))
+    }
+
+    /// Runs Spark Standalone with two executors: two cores, and a third task slot for the reserve. The master and the two
+    /// workers run in the driver's process.
+    #[must_use]
+    pub fn with_two_executors(self) -> Self {
+        self.master("local-cluster[2,2,1024]")
+            .conf("spark.cores.max", "3")
+            .conf("spark.default.parallelism", "2")
+            .conf("spark.executor.extraJavaOptions", JAVA_OPTIONS)
+            .conf("spark.scheduler.minRegisteredResourcesRatio", "1")
+            .conf("spark.scheduler.maxRegisteredResourcesWaitingTime", "150s")
     }
 
     /// Adds a jar, or a folder of classes, to the class path of the driver.
@@ -136,6 +158,12 @@ impl SparkBuilder {
         if self.has_plugin {
             self = self.with_plugin_jar(&build_plugin(dir.path())?);
         }
+        if self.master.is_empty() {
+            let has_plugin = self.confs.iter().any(|(key, _)| key == INTERCEPTORS);
+            self.confs
+                .insert(0, ("spark.default.parallelism".to_owned(), "2".to_owned()));
+            self = self.cores(2 + u32::from(has_plugin));
+        }
         if !self.class_path.is_empty() {
             let entries = std::env::join_paths(&self.class_path)?;
             self = self.conf("spark.driver.extraClassPath", &entries.to_string_lossy());
@@ -181,11 +209,11 @@ pub struct SparkServer {
 }
 
 impl SparkServer {
-    /// A server with two cores and 1 GB.
+    /// A server with two cores and 1 GB. With the plug-in it has a third task slot for the reserve, as in `libra dev`.
     #[must_use]
     pub fn builder() -> SparkBuilder {
         SparkBuilder {
-            master: "local[2]".to_owned(),
+            master: String::new(),
             confs: Vec::new(),
             class_path: Vec::new(),
             runs_python: false,
@@ -263,6 +291,8 @@ impl SparkServer {
         command
             .current_dir(dir)
             .env("SPARK_HOME", &self.home)
+            // The workers of `local-cluster` cannot find it out.
+            .env("SPARK_SCALA_VERSION", "2.13")
             .env("SPARK_LOCAL_IP", "127.0.0.1")
             .args(["--master", &self.builder.master]);
         if self.builder.runs_python {

@@ -14,6 +14,7 @@ mod connect;
 mod kill;
 mod lake;
 mod lost_servers;
+pub mod preemption;
 mod steps;
 pub mod writes;
 
@@ -43,6 +44,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<kill::Kill>("kill"),
     entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),
+    entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
     entry::<writes::Writes>("writes"),
 ];

@@ -15,6 +15,7 @@ mod lost_server;
 mod pools;
 mod profile;
 mod proto_descriptors;
+mod reserves;
 mod rights;
 mod runaways;
 mod skeleton;

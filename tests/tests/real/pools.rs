@@ -90,7 +90,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
     // Each task sleeps for half a second. There are more of them than the test has time for.
     const WIDE: &str = "SELECT id, reflect('java.lang.Thread', 'sleep', bigint(500)) \
                         FROM range(0, 5000, 1, 5000)";
-    let spark = SparkServer::builder().cores(8).with_plugin();
+    let spark = SparkServer::builder().cores(9).with_plugin();
     let spark = spark
         .conf("spark.ui.liveUpdate.period", "0")
         .start()
@@ -115,7 +115,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
 
     api.submit("default", &Submit::sql(WIDE).pool("light"))
         .await?;
-    until_cores("a pool alone to have all cores", 0, 8).await?;
+    until_cores("a pool alone to have all cores but the reserve", 0, 8).await?;
     api.submit("default", &Submit::sql(WIDE).pool("heavy"))
         .await?;
     until_cores("the cores to be shared by weight", 6, 2).await?;

@@ -18,17 +18,6 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(45);
 const LONG_MS: u64 = 15_000;
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
-/// The settings of our image that are about tasks and executors.
-fn shipped_settings() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let file = include_str!("../../../deploy/spark/spark-defaults.conf");
-    let settings = file.lines().filter_map(|line| line.split_once(' '));
-    let settings = settings.map(|(key, value)| (key, value.trim()));
-    settings.filter(|(key, _)| {
-        let prefixes = ["spark.task.", "spark.stage.", "spark.executor."];
-        prefixes.iter().any(|prefix| key.starts_with(prefix))
-    })
-}
-
 fn of(user: &str, submit: Submit) -> Submit {
     Submit {
         user: Some(user.to_owned()),
@@ -45,8 +34,8 @@ async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
         .with_plugin()
         .conf("spark.cores.max", "4")
         .conf("spark.executor.cores", "2")
-        .conf("spark.executor.memory", "512m");
-    let spark = shipped_settings().fold(spark, |spark, (key, value)| spark.conf(key, value));
+        .conf("spark.executor.memory", "512m")
+        .with_shipped_task_settings();
     let spark = spark.start().await?;
     let rest = spark.rest()?;
     let libra = Libra::on(&spark.endpoint()).start().await?;
@@ -59,7 +48,10 @@ async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
     })
     .await?;
     let long = Marker::new();
-    let cleos = of("cleo", Submit::sql(long.sleeping(LONG_MS)));
+    let cleos = of(
+        "cleo",
+        Submit::sql(long.sleeping(LONG_MS)).pool("interactive"),
+    );
     let cleos = api.submit("default", &cleos).await?;
     rest.until_running(long, TIME_LIMIT).await?;
     // He asks before the join is cancelled: its executors end only seconds later.

@@ -1,10 +1,10 @@
 //! Tests for the distribution of slots between pools.
 
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, PoolShare, shares};
 use proptest::prelude::*;
 
-use crate::fair::allocate::{assignments, shares};
-use crate::fair::model::{Candidate, Contender, PoolShare, SchedulingOrder};
+use crate::fair::allocate::assignments;
+use crate::fair::model::{Candidate, Contender, SchedulingOrder};
 
 fn share(weight: u32, min_share: u32) -> PoolShare {
     PoolShare {
@@ -21,6 +21,7 @@ fn pool(share: PoolShare, running: u32, jobs: impl IntoIterator<Item = u64>) -> 
         oldest: JobId(job),
     };
     Contender {
+        unused_reserve: 0,
         share,
         running,
         candidates: jobs.into_iter().map(candidate).collect(),
@@ -319,5 +320,29 @@ proptest! {
         for (n, (has, share)) in running.iter().zip(&ideal).enumerate() {
             prop_assert!(has.abs_diff(*share) <= 1, "pool {n}: {running:?}, share {ideal:?}");
         }
+    }
+}
+
+#[test]
+fn a_reserved_slot_goes_only_to_its_pool() {
+    let share = PoolShare {
+        weight: 1,
+        min_share: 0,
+        max_running: None,
+    };
+    let reserving = |jobs: &[u64]| Contender {
+        unused_reserve: 1,
+        ..pool(share, 5, jobs.to_vec())
+    };
+    for order in [SchedulingOrder::Fair, SchedulingOrder::Fifo] {
+        let assigned = |free, other| assignments(order, free, &[pool(share, 0, 1..=5), other]);
+        assert_eq!(assigned(1, reserving(&[])), []);
+        assert_eq!(assigned(3, reserving(&[])), [1, 2].map(JobId));
+        assert_eq!(assigned(3, reserving(&[8, 9])), [1, 2, 8].map(JobId));
+        // Two reserves do not block each other.
+        assert_eq!(
+            assignments(order, 1, &[reserving(&[]), reserving(&[9])]),
+            [JobId(9)]
+        );
     }
 }

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::types::{EndpointDemand, JobId, PoolDemand};
+use libra_proto::types::{EndpointDemand, JobId, PoolDemand, PoolShare, free_for_pool};
 
 use crate::fair::allocate::assignments;
-use crate::fair::model::{Candidate, Contender, PoolShare};
+use crate::fair::model::{Candidate, Contender};
 
 /// The state of one scheduling round.
 #[derive(Debug)]
@@ -83,6 +83,7 @@ impl Round {
             .map(|pool| Contender {
                 share: PoolShare::from(pool),
                 running: pool.running,
+                unused_reserve: pool.unused_reserve,
                 candidates: self.offers.get(&pool.name).cloned().unwrap_or_default(),
             })
             .collect();
@@ -105,6 +106,9 @@ impl Round {
 
     fn wanted(&self, pool: &PoolDemand) -> u32 {
         let room = PoolShare::from(pool).room(pool.running);
-        self.free().min(room).min(pool.eligible)
+        let all_reserves = self.demand.pools.iter().map(|it| it.unused_reserve).sum();
+        free_for_pool(self.free(), pool.unused_reserve, all_reserves)
+            .min(room)
+            .min(pool.eligible)
     }
 }

@@ -43,6 +43,15 @@ pub(super) enum PoolsCommand {
         /// The most bytes that each statement may read; 0 = no limit.
         #[arg(long, value_name = "BYTES")]
         max_read_bytes: Option<u64>,
+        /// The slots of each Spark server that no other pool takes [new pools: 0; interactive: 1].
+        #[arg(long, value_name = "NUMBER")]
+        reserved_slots: Option<u32>,
+        /// The cores of each Spark server that no other pool takes [new pools: 0; interactive: 1].
+        #[arg(long, value_name = "NUMBER")]
+        reserved_cores: Option<u32>,
+        /// How long the pool waits for cores before tasks of other pools are killed, or `never`.
+        #[arg(long, value_name = "SECONDS", value_parser = seconds_or_never)]
+        preempt_after_seconds: Option<f64>,
         /// The users who may use the pool, separated by commas. Without users and groups: everybody.
         #[arg(long, value_name = "USERS", value_delimiter = ',')]
         users: Option<Vec<String>>,
@@ -99,6 +108,9 @@ pub(super) async fn pools(
             max_running,
             max_run_seconds,
             max_read_bytes,
+            reserved_slots,
+            reserved_cores,
+            preempt_after_seconds,
             users,
             groups,
             default_for_users,
@@ -112,6 +124,9 @@ pub(super) async fn pools(
                 max_running,
                 max_run_seconds,
                 max_read_bytes,
+                reserved_slots,
+                reserved_cores,
+                preempt_after_seconds,
                 users: users.map(names),
                 groups: groups.map(names),
                 default_for_users: default_for_users.map(names),
@@ -164,6 +179,15 @@ pub(super) async fn pools(
     sink.show(&Change::new(done, None, ChangedPool { pool }))
 }
 
+fn seconds_or_never(text: &str) -> Result<f64, &'static str> {
+    match text {
+        "never" => Ok(f64::INFINITY),
+        _ => text
+            .parse()
+            .map_err(|_| "allowed: a number of seconds, or `never`"),
+    }
+}
+
 /// Converts the value of an argument. An empty argument removes all names.
 fn names(list: Vec<String>) -> Names {
     let names = list.into_iter().filter(|name| !name.is_empty());
@@ -213,6 +237,13 @@ fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
     let limit = (pool.max_running != 0).then_some(pool.max_running);
     let seconds = (pool.max_run_seconds != 0).then(|| format!("{} s", pool.max_run_seconds));
     let read = (pool.max_read_bytes != 0).then(|| bytes(pool.max_read_bytes));
+    let reserved = (pool.reserved_slots + pool.reserved_cores > 0).then(|| {
+        format!(
+            "slots {}, cores {}",
+            pool.reserved_slots, pool.reserved_cores
+        )
+    });
+    let preempts = pool.preempt_after_seconds.map(|it| format!("after {it} s"));
     let open_to = members(&pool.users, &pool.groups);
     let default_for = members(&pool.default_for_users, &pool.default_for_groups);
     vec![
@@ -228,6 +259,8 @@ fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),
         ("DEFAULTFOR", Cell::text(default_for).optional()),
+        ("RESERVED", Cell::text(or_empty(reserved)).optional()),
+        ("PREEMPTS", Cell::text(or_empty(preempts)).optional()),
     ]
 }
 

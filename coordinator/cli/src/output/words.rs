@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use libra_api::WaitingFor;
+use libra_proto::admin::WaitReason;
 use libra_proto::json::rfc3339;
 use serde::Serialize;
 use serde_json::Value;
@@ -69,6 +70,9 @@ pub(crate) fn waits_for(waiting_for: &WaitingFor) -> String {
     match &waiting_for.table {
         Some(table) if jobs.is_empty() => format!("{reason} {table}{message}"),
         Some(table) => format!("{reason} {table}, in use by {jobs}{message}"),
+        None if waiting_for.reason == WaitReason::Core && !jobs.is_empty() => {
+            format!("{reason}, in use by {jobs}{message}")
+        }
         None if !message.is_empty() => format!("{reason}{message}"),
         None if jobs.is_empty() => format!("{reason}, {} ahead", waiting_for.ahead),
         None => format!("{reason} with {jobs}"),

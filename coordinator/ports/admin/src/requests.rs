@@ -364,6 +364,11 @@ impl AdminService {
             max_running: request.max_running.map(u64::from).map(no_limit),
             max_run_seconds: request.max_run_seconds.map(u64::from).map(no_limit),
             max_read_bytes: request.max_read_bytes.map(no_limit),
+            reserved_slots: request.reserved_slots.map(|it| Some(it.into())),
+            reserved_cores: request.reserved_cores.map(|it| Some(it.into())),
+            preempt_after_seconds: request
+                .preempt_after_seconds
+                .map(|it| (it != f64::INFINITY).then_some(it)),
             users: names(request.users),
             groups: names(request.groups),
             default_for_users: names(request.default_for_users),

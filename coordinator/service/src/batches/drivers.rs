@@ -37,12 +37,14 @@ const FIRST_SIGNAL_CODE: i32 = 128;
 const LOCKS_VARIABLE: &str = "SPARK_LIBRA_LOCKS";
 /// Maximum number of locks that one program holds or wants at once.
 const MAX_LOCKS: usize = 1_000;
+/// Maximum size of each name in a report of locks, in bytes. The plug-in's `ClusterLock` has the same limit.
+const MAX_NAME_BYTES: usize = 8 << 10;
 
 impl Service {
     /// Commits the locks that the program of a batch reports. A program can outlive its driver, and so its batch.
     ///
     /// # Errors
-    /// When the secret is not that of the program, it has too many locks, or there is no leader.
+    /// When the secret is not that of the program, its report is too large, or there is no leader.
     pub async fn on_batch_locks(
         &self,
         caller: &Caller,
@@ -58,14 +60,7 @@ impl Service {
         if !self.view(|registry| registry.batch(id).is_some_and(has_secret)) {
             return Err(ServiceError::unknown_batch(id).hidden());
         }
-        if report.locks.len() > MAX_LOCKS {
-            let count = report.locks.len().to_string();
-            return Err(ServiceError::invalid(
-                "locks",
-                count,
-                format!("at most {MAX_LOCKS}"),
-            ));
-        }
+        check_size(report)?;
         let owner = LockOwner {
             // With the prefix, a program cannot touch the locks of others.
             process: format!("{id}/{}", report.process),
@@ -458,6 +453,31 @@ fn last_bytes(text: &str, max: usize) -> &str {
     &text[from..]
 }
 
+/// A user's code can send any report, and each node keeps it in memory.
+fn check_size(report: &LockReport) -> Result<(), ServiceError> {
+    if report.locks.len() > MAX_LOCKS {
+        let count = report.locks.len().to_string();
+        return Err(ServiceError::invalid(
+            "locks",
+            count,
+            format!("at most {MAX_LOCKS}"),
+        ));
+    }
+    let check = |field: &str, name: &str| {
+        if name.len() > MAX_NAME_BYTES {
+            let allowed = format!("at most {MAX_NAME_BYTES} bytes");
+            let size = format!("{} bytes", name.len());
+            return Err(ServiceError::invalid(field, size, allowed));
+        }
+        Ok(())
+    };
+    for lock in &report.locks {
+        check("locks.name", &lock.name)?;
+        check("locks.operation", &lock.operation)?;
+    }
+    check("process", &report.process)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -495,6 +515,32 @@ mod tests {
         assert!(long.len() < MAX_ERROR_BYTES + 100 && long.ends_with('ä'));
         let secret = message(Some(1), "url: s3://x?password=hunter2").unwrap();
         assert!(!secret.contains("hunter2"), "{secret}");
+    }
+
+    #[test]
+    fn a_report_of_locks_with_an_overlong_name_is_refused() {
+        let check = |process: &str, name: &str, operation: &str| {
+            check_size(&LockReport {
+                process: process.to_owned(),
+                locks: vec![libra_proto::registry::Lock {
+                    name: name.to_owned(),
+                    operation: operation.to_owned(),
+                    ..Default::default()
+                }],
+                ..LockReport::default()
+            })
+        };
+        let longest = "ä".repeat(MAX_NAME_BYTES / 2);
+        check(&longest, &longest, &longest).unwrap();
+        let overlong = format!("{longest}a");
+        for (field, checked) in [
+            ("process", check(&overlong, "", "")),
+            ("locks.name", check("", &overlong, "")),
+            ("locks.operation", check("", "", &overlong)),
+        ] {
+            let wanted = ServiceError::invalid(field, "8193 bytes", "at most 8192 bytes");
+            assert_eq!(checked, Err(wanted));
+        }
     }
 
     #[test]

@@ -9,6 +9,9 @@ use libra_proto::registry::{
     DeletePool, PausePool, PoolField, PoolRecord, PutPool, SchedulingMode, SeedPools, applied,
     command,
 };
+use libra_proto::types::{
+    PREEMPT_AFTER_ALLOWED, RESERVES_LEVEL, default_reserve, preempt_after_ms,
+};
 use libra_raft::registry::{PoolLoad, Registry};
 
 use crate::{Allowed, Caller, ErrorCode, FieldError, PoolName, Service, ServiceError};
@@ -29,11 +32,13 @@ pub struct PoolSnapshot {
     /// Start of the statement that has been running longest, in milliseconds since the Unix epoch; 0 = none is
     /// running.
     pub running_since_ms: u64,
+    /// Number of running statements whose tasks all wait for cores.
+    pub waiting_for_core: u64,
 }
 
 /// New settings of a pool. For an existing pool, `None` keeps the current value. For a new pool, `None` means weight
-/// 1, `minShare` 0, FAIR, no limits, and the members that the configuration files name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// 1, `minShare` 0, FAIR, no limits, the default reserves, and the members that the configuration files name.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct PoolChange {
     /// Share of the slots relative to other pools, at least 1.
     pub weight: Option<u64>,
@@ -47,6 +52,12 @@ pub struct PoolChange {
     pub max_run_seconds: Option<Option<u64>>,
     /// Maximum number of bytes that each statement may read, at least 1; `Some(None)` = no limit.
     pub max_read_bytes: Option<Option<u64>>,
+    /// Slots of each server that no other pool takes; `Some(None)` = the default for the pool's name.
+    pub reserved_slots: Option<Option<u64>>,
+    /// The same for cores.
+    pub reserved_cores: Option<Option<u64>>,
+    /// How long the pool waits for cores before tasks of other pools are killed; `Some(None)` = never.
+    pub preempt_after_seconds: Option<Option<f64>>,
     /// The users who may use the pool. If no user and no group is listed, everybody may.
     pub users: Option<Vec<String>>,
     /// The groups whose members may use the pool.
@@ -69,9 +80,9 @@ impl Service {
 
     pub(crate) fn pool_snapshots(&self, registry: &Registry, caller: &Caller) -> Vec<PoolSnapshot> {
         let sees_members = caller.may_observe().is_ok();
-        let since = registry.running_since();
+        let (since, core_waits) = (registry.running_since(), self.count_core_waits(registry));
         let pools = registry.pools().map(|pool| {
-            let mut found = self.pool_snapshot(registry, pool, &since);
+            let mut found = self.pool_snapshot(registry, pool, &since, &core_waits);
             if !sees_members {
                 (found.record.open_to, found.record.default_for) = (None, None);
             }
@@ -137,6 +148,9 @@ impl Service {
         change: &PoolChange,
     ) -> Result<PoolRecord, ServiceError> {
         let mut pool = apply_change(name, present, change)?;
+        if self.view(Registry::feature_level) < RESERVES_LEVEL {
+            change.refuse_reserves()?;
+        }
         self.change_members(&mut pool, change);
         Ok(pool)
     }
@@ -209,7 +223,12 @@ impl Service {
     fn pool_here(&self, name: &PoolName) -> Result<PoolSnapshot, ServiceError> {
         let found = self.view(|registry| {
             let pool = registry.pool(name.as_str())?;
-            Some(self.pool_snapshot(registry, pool, &registry.running_since()))
+            Some(self.pool_snapshot(
+                registry,
+                pool,
+                &registry.running_since(),
+                &self.count_core_waits(registry),
+            ))
         });
         found.ok_or_else(|| ServiceError::unknown_pool(name.as_str()))
     }
@@ -219,9 +238,11 @@ impl Service {
         registry: &Registry,
         pool: &PoolRecord,
         running_since: &BTreeMap<&str, u64>,
+        core_waits: &BTreeMap<String, u64>,
     ) -> PoolSnapshot {
         PoolSnapshot {
             record: self.with_members(pool),
+            waiting_for_core: core_waits.get(&pool.name).copied().unwrap_or_default(),
             load: registry.pool_load(&pool.name),
             running_since_ms: running_since.get(&*pool.name).copied().unwrap_or_default(),
         }
@@ -241,10 +262,35 @@ impl PoolChange {
             self.max_running.map(|_| PoolField::MaxRunning),
             self.max_run_seconds.map(|_| PoolField::MaxRunSeconds),
             self.max_read_bytes.map(|_| PoolField::MaxReadBytes),
+            self.reserved_slots.map(|_| PoolField::ReservedSlots),
+            self.reserved_cores.map(|_| PoolField::ReservedCores),
+            self.preempt_after_seconds.map(|_| PoolField::PreemptAfter),
             open_to.then_some(PoolField::OpenTo),
             default_for.then_some(PoolField::DefaultFor),
         ];
         fields.into_iter().flatten().map(i32::from).collect()
+    }
+
+    /// Refuses the settings that the registry would drop during an upgrade.
+    fn refuse_reserves(&self) -> Result<(), ServiceError> {
+        let reserve = |value: Option<Option<u64>>| Some(value?.filter(|it| *it > 0)?.to_string());
+        let values = [
+            ("reservedSlots", reserve(self.reserved_slots)),
+            ("reservedCores", reserve(self.reserved_cores)),
+            (
+                "preemptAfterSeconds",
+                self.preempt_after_seconds
+                    .flatten()
+                    .map(|it| it.to_string()),
+            ),
+        ];
+        let allowed = "no change until all nodes run this version of Libra";
+        let first = values
+            .into_iter()
+            .find_map(|(field, value)| Some((field, value?)));
+        first.map_or(Ok(()), |(field, value)| {
+            Err(ServiceError::invalid(field, value, allowed))
+        })
     }
 
     /// An error for each list of members that contains an invalid name.
@@ -299,7 +345,10 @@ fn apply_change(
         let value = checked(field, value, least..=MAX_VALUE);
         u32::try_from(value).unwrap_or(u32::MAX)
     };
+    let usual_reserve = default_reserve(name.as_str());
     let mut pool = present.unwrap_or(PoolRecord {
+        reserved_slots: usual_reserve,
+        reserved_cores: usual_reserve,
         name: name.as_str().to_owned(),
         weight: 1,
         scheduling_mode: SchedulingMode::Fair.into(),
@@ -317,9 +366,26 @@ fn apply_change(
     if let Some(max) = change.max_run_seconds {
         pool.max_run_seconds = max.map_or(0, |max| bounded("maxRunSeconds", max, 1));
     }
+    if let Some(slots) = change.reserved_slots {
+        pool.reserved_slots = slots.map_or(usual_reserve, |it| bounded("reservedSlots", it, 0));
+    }
+    if let Some(cores) = change.reserved_cores {
+        pool.reserved_cores = cores.map_or(usual_reserve, |it| bounded("reservedCores", it, 0));
+    }
     if let Some(max) = change.max_read_bytes {
         let max = max.map(|max| checked("maxReadBytes", max, 1..=MAX_BYTES));
         pool.max_read_bytes = max.unwrap_or_default();
+    }
+    if let Some(seconds) = change.preempt_after_seconds {
+        pool.preempt_after_ms = seconds.and_then(preempt_after_ms);
+        let wrong = seconds.filter(|_| pool.preempt_after_ms.is_none());
+        errors.extend(wrong.map(|it| {
+            FieldError::new(
+                "preemptAfterSeconds",
+                format!("{it:?}"),
+                PREEMPT_AFTER_ALLOWED,
+            )
+        }));
     }
     match change.scheduling_mode.as_deref() {
         None => {}
@@ -383,6 +449,8 @@ mod tests {
             max_running: Some(Some(0)),
             max_run_seconds: Some(Some(0)),
             max_read_bytes: Some(Some(MAX_BYTES + 1)),
+            reserved_cores: Some(Some(MAX_VALUE + 1)),
+            preempt_after_seconds: Some(Some(-0.5)),
             groups: Some(vec![String::new()]),
             ..PoolChange::default()
         };
@@ -399,7 +467,9 @@ mod tests {
                 "minShare",
                 "maxRunning",
                 "maxRunSeconds",
+                "reservedCores",
                 "maxReadBytes",
+                "preemptAfterSeconds",
                 "schedulingMode",
                 "groups"
             ]

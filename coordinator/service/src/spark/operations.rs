@@ -47,7 +47,7 @@ impl Known {
 
 impl SparkOperations {
     /// Stores operations that have changed on a server. `are_all` is true if the server has no other operations.
-    /// Returns the ids of the operations that have started or stopped waiting for a table.
+    /// Returns the ids of the operations that have started or stopped waiting for a table or a core.
     fn put(
         &self,
         server: &str,
@@ -63,7 +63,9 @@ impl SparkOperations {
         let mut waits_changed = Vec::new();
         for (id, operation) in changed {
             let before = known.get(&id).map(|before| &before.operation);
-            if before.and_then(|it| it.waits_for.as_ref()) != operation.waits_for.as_ref() {
+            if before.and_then(|it| it.waits_for.as_ref()) != operation.waits_for.as_ref()
+                || before.and_then(|it| it.core_wait.as_ref()) != operation.core_wait.as_ref()
+            {
                 waits_changed.push(id.clone());
             }
             let operation = Known {

@@ -69,6 +69,8 @@ fn state_of(registry: &Registry) -> PushedState {
         name: pool.name.clone(),
         weight: pool.weight,
         min_share: pool.min_share,
+        reserved_cores: pool.reserved_cores,
+        preempt_after_ms: pool.preempt_after_ms,
         scheduling_mode: match pool.scheduling_mode() {
             registry::SchedulingMode::Fifo => SchedulingMode::Fifo,
             registry::SchedulingMode::Unspecified | registry::SchedulingMode::Fair => {

@@ -1,14 +1,18 @@
 //! Use case: which of Libra's promises hold on each Spark server (invariant I17 in `ARCHITECTURE.md`).
 
 use futures::future::join_all;
-use libra_actors::spark::{Client, ClientOptions, PromiseReport};
+use libra_actors::spark::{Client, ClientOptions, PromiseReport, SparkError};
 use libra_proto::admin::{Promise, PromiseState};
 use libra_proto::types::BatchId;
+use libra_raft::registry::Registry;
 
 use crate::{Caller, Service, ServiceError};
 
+/// The plug-in has the same words.
+const SHORT_QUERIES: &str = "A short query does not wait for long ones";
+
 impl Service {
-    /// Asks all Spark servers and applications which promises hold there. This takes up to 6 s.
+    /// Asks all Spark servers and applications which promises hold there.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer.
@@ -22,9 +26,9 @@ impl Service {
                 let reports = if is_down {
                     None
                 } else {
-                    client.promises().await.ok()
+                    ask(&client).await.ok()
                 };
-                let reports = match reports {
+                let mut reports = match reports {
                     Some(Some(reports)) => reports,
                     Some(None) => unknown(
                         "it has no plug-in, or an older one",
@@ -32,6 +36,7 @@ impl Service {
                     ),
                     None => unknown("it does not answer", "check that Spark runs there"),
                 };
+                reports.extend(self.view(|registry| shrunk_slot_reserves(registry, &server)));
                 reports.into_iter().map(move |report| Promise {
                     server: server.clone(),
                     promise: report.promise,
@@ -86,9 +91,47 @@ impl Service {
     }
 }
 
+/// `None` if the server has no plug-in that tells its promises.
+async fn ask(client: &Client) -> Result<Option<Vec<PromiseReport>>, SparkError> {
+    let state = client.state();
+    let reserves_cores = client.reserves_cores().await?;
+    if let Some(state) = state.as_ref().filter(|_| reserves_cores) {
+        // An idle server has not heard of changed pools yet.
+        client.push(state).await?;
+    }
+    let mut pools = state.iter().flat_map(|it| &it.pools);
+    let is_needed = pools.any(|it| it.reserved_cores > 0 || it.preempt_after_ms.is_some());
+    let too_old = (is_needed && !reserves_cores).then(|| PromiseReport {
+        promise: SHORT_QUERIES.to_owned(),
+        state: PromiseState::Off,
+        reason: "its plug-in neither reserves cores nor preempts".to_owned(),
+        cure: "start Spark with the plug-in of this release (coordinator/spark-plugin)".to_owned(),
+    });
+    let reports = client.promises().await?;
+    Ok(reports.map(|reports| reports.into_iter().chain(too_old).collect()))
+}
+
+fn shrunk_slot_reserves(registry: &Registry, server: &str) -> Option<PromiseReport> {
+    let reserves = registry.slot_reserves(server).into_iter();
+    let shrunk: Vec<String> = reserves
+        .filter(|(pool, reserve)| *reserve < pool.reserved_slots)
+        .map(|(pool, reserve)| format!("{reserve} of {} for {}", pool.reserved_slots, pool.name))
+        .collect();
+    let slots = registry.slots_of(server);
+    (!shrunk.is_empty()).then(|| PromiseReport {
+        promise: SHORT_QUERIES.to_owned(),
+        state: PromiseState::Limited,
+        reason: format!(
+            "reserves take at most half of its {slots} slots, so they shrink to {}",
+            shrunk.join(", ")
+        ),
+        cure: "give it more slots, or lower reservedSlots (deploy/docs/reserves.md)".to_owned(),
+    })
+}
+
 fn unknown(reason: &str, cure: &str) -> Vec<PromiseReport> {
     vec![PromiseReport {
-        promise: "All promises about tables".to_owned(),
+        promise: "All promises about tables and cores".to_owned(),
         state: PromiseState::Unspecified,
         reason: reason.to_owned(),
         cure: cure.to_owned(),

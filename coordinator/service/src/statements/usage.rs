@@ -33,11 +33,15 @@ impl Service {
                 spill_bytes: operation.spill_bytes,
                 tasks: operation.tasks,
                 failed_tasks: operation.failed_tasks,
+                core_wait_ms: operation.core_wait_ms,
+                preempted_tasks: operation.preempted_tasks,
+                preempted_core_ms: operation.preempted_core_ms,
             },
             has_tasks: operation.running_tasks > 0,
         };
         let uses_tables = !(operation.reads.is_empty() && operation.writes.is_empty());
-        (measured.has_tasks || measured.usage.tasks > 0 || uses_tables).then_some(measured)
+        (measured.has_tasks || measured.usage != Usage::default() || uses_tables)
+            .then_some(measured)
     }
 
     /// Sums up what statements have consumed, for each user, pool or tag. Sorted by core time, longest first.

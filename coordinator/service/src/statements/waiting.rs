@@ -1,6 +1,6 @@
 //! Finds out what statements wait for. For a queued statement, the reason comes from the registry and the state of the
 //! Spark endpoints. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
-//! a table, or for a core that Spark still uses for an ended statement.
+//! a table, or for a core.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use libra_proto::registry::{CleanupRecord, StatementRecord, StatementState};
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
-use crate::Service;
 use crate::spark::locks::describe_wait;
+use crate::{BackgroundService, Service};
 
 impl Service {
     /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
@@ -53,6 +53,7 @@ impl Service {
         let running = running.filter_map(|record| {
             let waiting_for = self
                 .waiting_for_table(registry, record)
+                .or_else(|| self.waiting_for_ended(registry, record))
                 .or_else(|| self.waiting_for_core(registry, record))?;
             Some((JobId(record.job), waiting_for))
         });
@@ -78,8 +79,42 @@ impl Service {
         })
     }
 
-    /// If a running statement has no core because Spark still computes ended statements, returns those statements.
+    /// If all tasks of a running statement wait for cores, returns the statements that hold them.
     fn waiting_for_core(
+        &self,
+        registry: &Registry,
+        statement: &StatementRecord,
+    ) -> Option<WaitingFor> {
+        let operation = self.spark_operation(&statement.endpoint, &statement.operation_id)?;
+        let wait = operation.core_wait.as_ref()?;
+        let jobs = registry.jobs_of_operations(&wait.holders);
+        let message = match wait.spared_work.join(", ").as_str() {
+            "" => String::new(),
+            work => format!("preemption spares their tasks, because of {work}"),
+        };
+        Some(WaitingFor {
+            reason: WaitReason::Core.into(),
+            ahead: wait.holders.len() as u64,
+            job_ids: jobs.iter().map(JobId::to_string).collect(),
+            message,
+            ..WaitingFor::default()
+        })
+    }
+
+    /// The number of running statements whose tasks all wait for cores, by pool.
+    pub(crate) fn count_core_waits(&self, registry: &Registry) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        for statement in registry.running_statements() {
+            let operation = self.spark_operation(&statement.endpoint, &statement.operation_id);
+            if operation.is_some_and(|it| it.core_wait.is_some()) {
+                *counts.entry(statement.pool.clone()).or_default() += 1;
+            }
+        }
+        counts
+    }
+
+    /// If a running statement has no core because Spark still computes ended statements, returns those statements.
+    fn waiting_for_ended(
         &self,
         registry: &Registry,
         statement: &StatementRecord,
@@ -118,6 +153,13 @@ impl Service {
         }
         let mut unreachable = self.unreachable().into_iter();
         unreachable.any(|pair| pair.node_id == owner.0 && pair.endpoint == endpoint)
+    }
+}
+
+impl BackgroundService {
+    /// The number of running statements whose tasks all wait for cores, by pool.
+    pub fn statements_waiting_for_core(&self) -> BTreeMap<String, u64> {
+        self.view(|registry| self.count_core_waits(registry))
     }
 }
 

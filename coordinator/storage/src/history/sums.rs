@@ -20,6 +20,7 @@ const DAYS_KEPT: u64 = 397;
 const MAX_TAGS: u64 = 1_000;
 
 /// SQL that creates the tables. Versions of Libra that do not know these tables can still use the file.
+/// `core_wait_sums` is a table of its own, because older builds could not write to a `usage_sums` with more columns.
 pub(super) const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS counted_days (
         day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
@@ -27,7 +28,18 @@ pub(super) const TABLES: &str = "
         day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, statements INTEGER NOT NULL,
         core_ms INTEGER NOT NULL, read_bytes INTEGER NOT NULL, written_bytes INTEGER NOT NULL,
         shuffle_bytes INTEGER NOT NULL, spill_bytes INTEGER NOT NULL, tasks INTEGER NOT NULL,
-        failed_tasks INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
+        failed_tasks INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS core_wait_sums (
+        day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, core_wait_ms INTEGER NOT NULL,
+        preempted_tasks INTEGER NOT NULL, preempted_core_ms INTEGER NOT NULL,
+        PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
+
+const ALL_SUMS: &str = "usage_sums NATURAL LEFT JOIN core_wait_sums";
+
+const ADD_CORE_WAITS: &str = "
+    INSERT INTO core_wait_sums VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
+    ON CONFLICT DO UPDATE SET core_wait_ms = core_wait_ms + ?5, preempted_tasks = preempted_tasks + ?6,
+        preempted_core_ms = preempted_core_ms + ?7";
 
 const ADD: &str = "
     INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12
@@ -40,7 +52,8 @@ const ADD: &str = "
 
 /// The columns for [`sum_of`].
 const SUMS: &str = "sum(statements), sum(core_ms), sum(read_bytes), sum(written_bytes), sum(shuffle_bytes), \
-                    sum(spill_bytes), sum(tasks), sum(failed_tasks)";
+                    sum(spill_bytes), sum(tasks), sum(failed_tasks), ifnull(sum(core_wait_ms), 0), \
+                    ifnull(sum(preempted_tasks), 0), ifnull(sum(preempted_core_ms), 0)";
 
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +92,7 @@ impl UsageReport {
             UsageBy::Tag => ("tag", "tag != ''"),
         };
         let sql = format!(
-            "SELECT {SUMS}, {name} FROM usage_sums
+            "SELECT {SUMS}, {name} FROM {ALL_SUMS}
              WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3)
              GROUP BY {name} ORDER BY sum(core_ms) DESC, {name}"
         );
@@ -89,7 +102,7 @@ impl UsageReport {
         let rows = query.query_map(bounds, |row| {
             let (statements, usage) = sum_of(row)?;
             Ok(NamedUsage {
-                name: row.get(8)?,
+                name: row.get(name)?,
                 statements,
                 usage,
             })
@@ -160,12 +173,15 @@ fn sum(a: Usage, b: Usage) -> Usage {
         spill_bytes: a.spill_bytes.saturating_add(b.spill_bytes),
         tasks: a.tasks.saturating_add(b.tasks),
         failed_tasks: a.failed_tasks.saturating_add(b.failed_tasks),
+        core_wait_ms: a.core_wait_ms.saturating_add(b.core_wait_ms),
+        preempted_tasks: a.preempted_tasks.saturating_add(b.preempted_tasks),
+        preempted_core_ms: a.preempted_core_ms.saturating_add(b.preempted_core_ms),
     }
 }
 
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
     let usage = sum.usage.unwrap_or_default();
-    transaction.prepare_cached(ADD)?.execute(params![
+    let added = transaction.prepare_cached(ADD)?.execute(params![
         day,
         sum.user,
         sum.pool,
@@ -180,6 +196,19 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
         usage.failed_tasks,
         MAX_TAGS,
     ])?;
+    if added > 0 && (usage.core_wait_ms > 0 || usage.preempted_tasks > 0) {
+        transaction
+            .prepare_cached(ADD_CORE_WAITS)?
+            .execute(params![
+                day,
+                sum.user,
+                sum.pool,
+                sum.tag,
+                usage.core_wait_ms,
+                usage.preempted_tasks,
+                usage.preempted_core_ms
+            ])?;
+    }
     Ok(())
 }
 
@@ -202,15 +231,15 @@ pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<Counte
 
 pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDay> {
     let sql = format!(
-        "SELECT {SUMS}, user, pool, tag FROM usage_sums WHERE day = ?1 GROUP BY user, pool, tag"
+        "SELECT {SUMS}, user, pool, tag FROM {ALL_SUMS} WHERE day = ?1 GROUP BY user, pool, tag"
     );
     let mut query = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
         let (statements, usage) = sum_of(row)?;
         Ok(UsageSum {
-            user: row.get(8)?,
-            pool: row.get(9)?,
-            tag: row.get(10)?,
+            user: row.get("user")?,
+            pool: row.get("pool")?,
+            tag: row.get("tag")?,
             statements,
             usage: Some(usage),
         })
@@ -235,6 +264,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
         return Ok(());
     }
     transaction.execute("DELETE FROM usage_sums WHERE day = ?1", [day])?;
+    transaction.execute("DELETE FROM core_wait_sums WHERE day = ?1", [day])?;
     transaction.execute(
         "INSERT OR REPLACE INTO counted_days VALUES (?1, ?2, ?3, TRUE)",
         [day, theirs.0, theirs.1],
@@ -248,7 +278,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "counted_days"] {
+    for table in ["usage_sums", "core_wait_sums", "counted_days"] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }
@@ -265,6 +295,9 @@ fn sum_of(row: &Row<'_>) -> rusqlite::Result<(u64, Usage)> {
         spill_bytes: row.get(5)?,
         tasks: row.get(6)?,
         failed_tasks: row.get(7)?,
+        core_wait_ms: row.get(8)?,
+        preempted_tasks: row.get(9)?,
+        preempted_core_ms: row.get(10)?,
     };
     Ok((row.get(0)?, usage))
 }

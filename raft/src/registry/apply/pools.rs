@@ -5,6 +5,7 @@ use libra_proto::registry::{
     DeletePool, PausePool, PoolField, PoolRecord, PutPool, Rejection, RejectionCode,
     SchedulingMode, SeedPools, applied,
 };
+use libra_proto::types::RESERVES_LEVEL;
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
@@ -18,7 +19,7 @@ impl Step<'_> {
         let mut changed = false;
         for pool in &command.pools {
             if !self.registry.records.pools.contains_key(&pool.name) {
-                self.set_pool(pool.clone());
+                self.set_pool(self.at_present_level(pool.clone()));
                 changed = true;
             }
         }
@@ -42,7 +43,7 @@ impl Step<'_> {
         let present = self.registry.records.pools.get(&pool.name);
         // A change of a pool's settings does not pause or resume the pool.
         let paused = present.is_some_and(|present| present.paused);
-        let pool = PoolRecord { paused, ..pool };
+        let pool = self.at_present_level(PoolRecord { paused, ..pool });
         if present != Some(&pool) {
             self.set_pool(pool.clone());
         }
@@ -67,6 +68,18 @@ impl Step<'_> {
         Ok(done(changed))
     }
 
+    /// Removes the settings that older nodes would not store.
+    fn at_present_level(&self, mut pool: PoolRecord) -> PoolRecord {
+        if self.registry.feature_level() < RESERVES_LEVEL {
+            (
+                pool.reserved_slots,
+                pool.reserved_cores,
+                pool.preempt_after_ms,
+            ) = (0, 0, None);
+        }
+        pool
+    }
+
     fn set_pool(&mut self, pool: PoolRecord) {
         let pools = &mut self.registry.records.pools;
         let made = pools.insert(pool.name.clone(), pool.clone()).is_none();
@@ -82,6 +95,9 @@ impl Step<'_> {
             made,
             max_run_seconds: pool.max_run_seconds,
             max_read_bytes: pool.max_read_bytes,
+            reserved_slots: pool.reserved_slots,
+            reserved_cores: pool.reserved_cores,
+            preempt_after_ms: pool.preempt_after_ms,
             users: open_to.users,
             groups: open_to.groups,
             default_for_users: default_for.users,
@@ -144,6 +160,18 @@ fn with(pool: PoolRecord, field: PoolField, other: &PoolRecord) -> PoolRecord {
         },
         PoolField::MaxReadBytes => PoolRecord {
             max_read_bytes: other.max_read_bytes,
+            ..pool
+        },
+        PoolField::ReservedSlots => PoolRecord {
+            reserved_slots: other.reserved_slots,
+            ..pool
+        },
+        PoolField::ReservedCores => PoolRecord {
+            reserved_cores: other.reserved_cores,
+            ..pool
+        },
+        PoolField::PreemptAfter => PoolRecord {
+            preempt_after_ms: other.preempt_after_ms,
             ..pool
         },
         PoolField::OpenTo => PoolRecord {

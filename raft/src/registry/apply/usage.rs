@@ -1,7 +1,7 @@
 //! Records what ended statements have consumed.
 
-use libra_proto::registry::RecordUsage;
-use libra_proto::types::JobId;
+use libra_proto::registry::{RecordUsage, Usage};
+use libra_proto::types::{JobId, RESERVES_LEVEL};
 
 use super::{Outcome, Step, done};
 
@@ -21,8 +21,9 @@ impl Step<'_> {
                 continue;
             }
             let id = statement.session_id.clone();
+            let usage = self.usage_at_present_level(entry.usage);
             self.registry.update_statement(job, |statement| {
-                statement.usage = entry.usage;
+                statement.usage = usage;
                 statement.reads.clone_from(&entry.reads);
                 statement.writes.clone_from(&entry.writes);
                 statement.usage_at_ms = at_ms;
@@ -31,5 +32,18 @@ impl Step<'_> {
             changed = true;
         }
         Ok(done(changed))
+    }
+
+    /// Removes the numbers that older nodes would not store.
+    fn usage_at_present_level(&self, usage: Option<Usage>) -> Option<Usage> {
+        let mut usage = usage?;
+        if self.registry.feature_level() < RESERVES_LEVEL {
+            (
+                usage.core_wait_ms,
+                usage.preempted_tasks,
+                usage.preempted_core_ms,
+            ) = (0, 0, 0);
+        }
+        Some(usage)
     }
 }

@@ -10,6 +10,7 @@ use super::bench::*;
 
 fn pool(name: &str, running: u32, eligible: u32, max_running: Option<u32>) -> PoolDemand {
     PoolDemand {
+        unused_reserve: 0,
         name: name.to_owned(),
         weight: 2,
         min_share: 1,

@@ -29,6 +29,7 @@ mod random;
 mod reach;
 mod replicas;
 mod requests;
+mod reserves;
 mod restores;
 mod retention;
 mod session_states;

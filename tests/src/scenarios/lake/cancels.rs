@@ -37,7 +37,7 @@ pub(super) async fn run(
     for (format, kinds, count) in [
         ("delta", 3, count),
         ("iceberg", 3, count),
-        ("parquet", 2, count.div_ceil(4).max(2)),
+        ("parquet", 2, count.div_ceil(4).max(4)),
     ] {
         let table = &user.create(&format!("cancels_{format}"), format).await?;
         // For each kind of write: its requests up to the commit, all its requests, and its time.
@@ -57,18 +57,26 @@ pub(super) async fn run(
         for (marker, turn) in (10..).zip(0..count) {
             let (write, (commit, all, time)) = (Write::ALL[turn % kinds], sizes[turn % kinds]);
             // Half of the stops come before the commit's request, and half with it or after it.
-            let mut is_counting = (turn + turn / 6) % 2 == 0;
+            let mut is_counting = (turn / kinds).is_multiple_of(2);
             let mut left = dice.below(if is_counting { commit } else { all - commit });
             if is_counting {
                 // The last requests before it belong to the commit already.
                 left = left.min(dice.below(commit));
+            } else if turn < 2 * kinds {
+                // Each kind of write is stopped once at the commit's own request.
+                left = 0;
             }
+            // One write is held in a task until it has ended. So each run has a stop that comes in time.
+            let is_in_task = turn == 0;
             let held = proxy.hold(move |request| {
+                if is_in_task {
+                    return writes_rows(request);
+                }
                 is_counting |= publishes(request, format);
                 left = left.wrapping_sub(is_counting.into());
                 left == u64::MAX
             });
-            let limit = (turn % 11 == 3).then_some(time);
+            let limit = (turn % 11 == 4).then_some(time);
             let submit = Submit {
                 timeout_seconds: limit.map(|it| it.as_secs_f64()),
                 ..Submit::sql(write.sql(table, marker))
@@ -82,6 +90,9 @@ pub(super) async fn run(
                 // Libra looks for time limits once in a second.
                 Some(limit) => sleep_until(began + limit + Duration::from_secs(1)).await,
                 None => drop(user.cancel(&job).await?),
+            }
+            if is_in_task {
+                user.ended(&job).await?;
             }
             sleep_for(HELD_FOR).await;
             report.add(
@@ -103,11 +114,15 @@ pub(super) async fn run(
             }
         }
         for end in ["succeeded", "stopped"] {
-            report.require(&format!("{format}: {end}"), count / 5);
+            report.require(&format!("{format}: {end}"), (count / 5).max(1));
         }
         interrupt_notebooks(site, &user, table, format, report).await?;
     }
     Ok(())
+}
+
+fn writes_rows(request: &str) -> bool {
+    request.starts_with("PUT ") && request.ends_with(".parquet")
 }
 
 fn has_written(ended: &Statement, format: &str, report: &mut Report) -> bool {
@@ -133,7 +148,7 @@ async fn interrupt_notebooks(
     for (marker, wanted) in [("5", State::Succeeded), ("6", State::Cancelled)] {
         let held = site.lake.store.proxy.hold(move |request| match wanted {
             State::Succeeded => publishes(request, format),
-            _ => request.starts_with("PUT ") && request.ends_with(".parquet"),
+            _ => writes_rows(request),
         });
         let folder = tempfile::tempdir()?;
         let (node, file) = (site.cluster.node(1)?, folder.path().join("now"));

@@ -20,7 +20,7 @@ use site::Site;
 
 const FORMATS: [&str; 3] = ["parquet", "delta", "iceberg"];
 
-/// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4).
+/// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4 and 6).
 #[derive(Debug, clap::Args)]
 pub(super) struct Lake {
     /// Runs only these parts.
@@ -54,15 +54,16 @@ impl Scenario for Lake {
         if self.upgrade_from.is_some() {
             return Box::pin(locks::upgrade(site, report)).await;
         }
-        let (count, dice) = (options.count(4, 100), &mut Dice::new(options.seed, 0));
+        let (pairs, cancels) = (options.count(4, 100), options.count(6, 100));
+        let dice = &mut Dice::new(options.seed, 0);
         for part in Part::value_variants() {
             let ended = match part {
                 _ if !self.only.is_empty() && !self.only.contains(part) => continue,
                 Part::Requests => Box::pin(store::requests(site, report)).await,
                 Part::Committers => Box::pin(store::committers(site, report)).await,
-                Part::Cancels => Box::pin(cancels::run(site, count, dice, report)).await,
+                Part::Cancels => Box::pin(cancels::run(site, cancels, dice, report)).await,
                 Part::Pairs => {
-                    Box::pin(pairs::run(site, &self.pairs_of, count, dice, report)).await
+                    Box::pin(pairs::run(site, &self.pairs_of, pairs, dice, report)).await
                 }
                 Part::Locks => Box::pin(locks::run(site, report)).await,
             };

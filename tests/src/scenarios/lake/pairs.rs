@@ -61,6 +61,8 @@ pub(super) async fn run(
         let table = &users[0].create(&format!("pairs_{format}"), format).await?;
         let mut rows = users[1].rows(table).await?;
         for (number, turn) in (1_u64..).zip(0..count) {
+            // So a short run has two INSERTs too.
+            let kinds = if turn == 0 { 1 } else { kinds };
             let writes = [0, 1].map(|it| (Write::ALL[dice.below(kinds) as usize], 2 * number + it));
             let [first, second] = [0, 1].map(|it: usize| {
                 // The third writer is the batch.
@@ -79,14 +81,19 @@ pub(super) async fn run(
                 report.add("kills of servers", 1);
                 users[server] = site.user_on(server).await?;
             }
+            // An INSERT reads nothing of its table, so no format has a reason to refuse one of two.
+            let only_inserts = writes.iter().all(|it| it.0 == Write::Insert);
+            let may_conflict = !only_inserts || victim.is_some() || kills_node.is_some();
             let errors = [first, second];
             for error in &errors {
                 let end = match error {
                     _ if error.is_empty() => "succeeded",
                     _ if victim.is_some() && error.contains(UNKNOWN) => "died with their server",
-                    _ if CONFLICTS.iter().any(|it| error.contains(it)) => "refused for a conflict",
+                    _ if may_conflict && CONFLICTS.iter().any(|it| error.contains(it)) => {
+                        "refused for a conflict"
+                    }
                     _ => {
-                        report.broken(format!("a write to {table} has failed: {error}"));
+                        report.broken(format!("one of {writes:?} to {table} has failed: {error}"));
                         "failed"
                     }
                 };
@@ -102,6 +109,8 @@ pub(super) async fn run(
         }
         report.require(&format!("{format}: writes that succeeded"), count);
     }
+    report.require("kills of coordinators", count / 5);
+    report.require("kills of servers", count / 33);
     Ok(())
 }
 

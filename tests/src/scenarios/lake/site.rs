@@ -82,25 +82,7 @@ impl Site {
     pub(super) async fn user_on(&self, server: usize) -> Result<User> {
         let api = self.cluster.any()?;
         let is_isolated = api.get("sessions/default").await?.status == 404;
-        until_some("a session on that server", TIME_LIMIT, || async {
-            let name = format!("user{}", Marker::new().number());
-            let session = if is_isolated { &name } else { "default" }.to_owned();
-            let user = User {
-                apis: self.cluster.apis(),
-                session,
-                name,
-            };
-            let port = user
-                .run("SET spark.connect.grpc.binding.port")
-                .await?
-                .rows();
-            let port = port[0][1].as_str().context("no port")?;
-            Ok(self.servers[server]
-                .endpoint()
-                .ends_with(port)
-                .then_some(user))
-        })
-        .await
+        User::on(&self.cluster.apis(), &self.servers[server], is_isolated).await
     }
 
     /// One user on each server.
@@ -134,6 +116,26 @@ impl User {
             session: "default".to_owned(),
             name: name.to_owned(),
         }
+    }
+
+    /// A new user of these coordinators whose session is on this server.
+    pub(super) async fn on(apis: &[Api], server: &SparkServer, is_isolated: bool) -> Result<Self> {
+        until_some("a session on that server", TIME_LIMIT, || async {
+            let name = format!("user{}", Marker::new().number());
+            let session = if is_isolated { &name } else { "default" }.to_owned();
+            let user = Self {
+                apis: apis.to_vec(),
+                session,
+                name,
+            };
+            let port = user
+                .run("SET spark.connect.grpc.binding.port")
+                .await?
+                .rows();
+            let port = port[0][1].as_str().context("no port")?;
+            Ok(server.endpoint().ends_with(port).then_some(user))
+        })
+        .await
     }
 
     async fn call(&self, method: Method, path: &str, body: Option<&Submit>) -> Result<Statement> {

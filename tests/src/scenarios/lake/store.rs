@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 
 use super::site::{Site, User, Write, admin};
 use crate::harness::Libra;
 use crate::report::Report;
+use crate::scene::succeeded;
 
 /// Statements on a table, and how many requests they may cost for 100 of plain Spark.
 const COUNTED: [(&str, usize); 6] = [
@@ -104,10 +105,54 @@ async fn nothing_outside_of_a_table_is_touched(
     }
     ann.run("DROP TABLE team.t").await?;
     all.extend(proxy.take_requests());
-    // s3a itself looks at the folder above a table. A bulk delete names its files in the body.
-    all.retain(|it| it.contains("_libra") || !(it.contains("teams/db") || it.ends_with("?delete")));
+    all.retain(|it| it.contains("_libra") || !is_for_the_table(it));
     if !all.is_empty() {
         report.broken(format!("requests outside of the table: {all:?}"));
+    }
+    Ok(())
+}
+
+/// Whether s3a needs this request for the folder of `team.t`.
+fn is_for_the_table(request: &str) -> bool {
+    let words = Vec::from_iter(request.split([' ', '?', '&']));
+    let listed = words.iter().find_map(|it| it.strip_prefix("prefix="));
+    let key = listed.unwrap_or(words[1].trim_start_matches("/lake/"));
+    match (words[0], key) {
+        // s3a asks whether the folder above exists, and keeps it by a marker when it becomes empty.
+        ("HEAD", "teams/db" | "teams/db/") | ("PUT", "teams/db/") => true,
+        ("GET", "teams/db/") => words.contains(&"max-keys=2"),
+        // A bulk delete names its files in the body.
+        _ => key == "teams/db/t" || key.starts_with("teams/db/t/") || request.ends_with("?delete"),
+    }
+}
+
+/// The store holds Ann's commit. Without a lock, her file would appear after Ben has emptied the table.
+async fn an_overwrite_waits_for_a_magic_commit(
+    site: &Site,
+    [ann, ben]: [&User; 2],
+    table: &str,
+    report: &mut Report,
+) -> Result<()> {
+    // This committer publishes a file by completing its upload.
+    let proxy = &site.lake.store.proxy;
+    let held = proxy.hold(|it| it.starts_with("POST ") && it.contains("uploadId="));
+    let first = ann.begin(&Write::Overwrite.sql(table, 6)).await?;
+    let held = held.await?;
+    let second = ben.begin(&Write::Overwrite.sql(table, 7)).await?;
+    let waiter = ben
+        .until(&second, |it| {
+            it.waiting_for.as_ref().is_some_and(|it| it.table.is_some())
+        })
+        .await?;
+    if waiter.completed_at.is_some() {
+        report.broken(format!("it has not waited for a magic commit: {waiter:?}"));
+    }
+    drop(held);
+    succeeded(&ann.ended(&first).await?)?;
+    succeeded(&ben.ended(&second).await?)?;
+    for user in [ann, ben] {
+        user.check(table, &[7], "magic committer: a held commit", report)
+            .await?;
     }
     Ok(())
 }
@@ -115,17 +160,15 @@ async fn nothing_outside_of_a_table_is_touched(
 /// With `spark-hadoop-cloud` on the class path, Spark chooses the magic committer by itself.
 pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
     let jar = std::env::var("LIBRA_TEST_CLOUD_COMMITTERS")?;
-    let spark = site
-        .lake
-        .spark()
-        .class_path(Path::new(&jar))
-        .start()
-        .await?;
-    let node = Libra::on(&spark.endpoint())
+    let server = || site.lake.spark().class_path(Path::new(&jar)).start();
+    let (one, other) = try_join(server(), server()).await?;
+    let node = Libra::on(&format!("{},{}", one.endpoint(), other.endpoint()))
         .set("libra.session.default", "per-user")
         .start()
         .await?;
-    let (ann, ben) = (User::of(&node, "ann"), User::of(&node, "ben"));
+    let apis = std::slice::from_ref(&node.api);
+    let ann = User::on(apis, &one, false).await?;
+    let ben = User::on(apis, &other, false).await?;
     let proxy = &site.lake.store.proxy;
     for committer in ["magic", "directory"] {
         if committer != "magic" {
@@ -159,6 +202,9 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
         try_join_all([ann.run(&overwrite), ann.run(&overwrite)]).await?;
         ben.check(table, &[5], &case("OVERWRITEs at once"), report)
             .await?;
+        if committer == "magic" {
+            an_overwrite_waits_for_a_magic_commit(site, [&ann, &ben], table, report).await?;
+        }
     }
     let table = &ben.create("dynamic", "parquet PARTITIONED BY (id)").await?;
     ben.run("SET spark.sql.sources.partitionOverwriteMode=dynamic")

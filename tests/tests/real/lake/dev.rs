@@ -82,7 +82,32 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     with_wrong_key.env("AWS_SECRET_ACCESS_KEY", "wrong");
     expect(with_wrong_key, 1, "refuses the keys").await?;
 
-    let command = delta("--warehouse s3a://lake/t")?;
+    Box::pin(use_tables(folder, &store, "delta", "DESCRIBE DETAIL t")).await?;
+
+    expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
+    let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
+    expect(with_new_folder, 1, "mydata of another data folder").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Result<()> {
+    let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let folder = folder.path();
+    Box::pin(use_tables(folder, &store, "iceberg", "DESCRIBE EXTENDED t")).await
+}
+
+/// Runs `libra dev`, and writes tables in a session and a batch. `describe` shows the format and the folder of `t`.
+async fn use_tables(
+    folder: &Path,
+    store: &ObjectStore,
+    format: &str,
+    describe: &str,
+) -> Result<()> {
+    let port = free_port()?;
+    let arguments = format!("--port {port} --table-format {format} --warehouse s3a://lake/t");
+    let mut command = dev(folder, store, &arguments)?;
+    // Delta fails if this replaces its own extension. Spark only warns of the missing class.
+    command.arg("--set=spark.config.spark.sql.extensions=of.the.User");
     let mut running = GroupProcess::start("libra dev", command, &folder.join("log"))?;
     until("libra dev to be ready", LIMIT, || {
         let (ended, printed) = (running.exited(), running.printed());
@@ -104,9 +129,9 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     let merge = printed.split('\'').find(|it| it.starts_with("MERGE"));
     sql(merge.unwrap_or_default()).await?;
     sql("CREATE TABLE t AS SELECT id FROM range(2)").await?;
-    let detail = sql("DESCRIBE DETAIL t").await?;
+    let detail = sql(describe).await?;
     ensure!(
-        detail.contains("\"delta\"") && detail.contains("s3a://lake/t/t"),
+        detail.contains(&format!("\"{format}\"")) && detail.contains("s3a://lake/t/t"),
         "{detail}"
     );
     std::fs::write(folder.join("job.py"), BATCH)?;
@@ -131,8 +156,5 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     expect(search, 1, "").await?;
     running.signal(Signal::INT)?;
     ensure!(running.ended(LIMIT).await?.success());
-
-    expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
-    let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
-    expect(with_new_folder, 1, "mydata of another data folder").await
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use libra_tests::harness::{Lake, Libra, LibraBuilder, SparkBuilder, run_users, tokens_of_users};
 
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
@@ -59,7 +59,8 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
 #[tokio::test]
 async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let lake = Lake::start().await?;
-    let (one, other) = tokio::try_join!(quick_spark(&lake).start(), quick_spark(&lake).start())?;
+    let spark = || quick_spark(&lake).conf("spark.libra.sharedFolder", "s3a://team/shared");
+    let (one, other) = tokio::try_join!(spark().start(), spark().start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
     for (key, value) in [
         ("spark.driver.extraClassPath", lake.jars.as_str()),
@@ -77,5 +78,12 @@ async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
         .env("SPARK_LOCAL_IP", "127.0.0.1");
     let (node, tokens) = start_with_rights(node).await?;
     run_users("real/lake/two_users.py", &node, &[&tokens]).await?;
+    let requests = lake.store.proxy.take_requests();
+    let find = |start: &str| requests.iter().find(|it| it.starts_with(start));
+    ensure!(
+        find("PUT /team/shared/uploads/").is_some(),
+        "the shared folder has no upload"
+    );
+    assert_eq!(find("PUT /lake/warehouse/_libra"), None);
     run_users("real/lake/with_dbt.py", &node, &[&tokens]).await
 }

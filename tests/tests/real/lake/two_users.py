@@ -115,10 +115,21 @@ def a_session_moves_with_its_views(writer, reader):
     equal({view: total(reader.table(view)) for view in expected}, expected)
 
 
+def a_session_uploads_a_module(spark):
+    """`formats.rs` checks where its copy is stored."""
+    with tempfile.NamedTemporaryFile("w", suffix=".py") as module:
+        print("ANSWER = 42", file=module, flush=True)
+        spark.addArtifact(module.name, pyfile=True)
+    # Libra saves a session after a statement that changes it.
+    spark.sql("CREATE TEMPORARY VIEW after_upload AS SELECT 1")
+
+
 def cases():
     create_schemas("spark_catalog", "ice")
     for catalog in ("spark_catalog", "ice"):
         admin(f"GRANT SELECT ON SCHEMA {catalog}.{SCHEMA} TO bob")
+    uploader = session("admin")
+    yield a_session_uploads_a_module, uploader
     writer = session("alice")
     first = server(writer)
     reader = next(it for it in (session("bob") for _ in range(50)) if server(it) != first)

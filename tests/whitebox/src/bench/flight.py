@@ -7,9 +7,11 @@ itself. Prints the duration of each statement in ms, as lines of JSON.
 import http.client
 import json
 import multiprocessing
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pyarrow.flight
 import pyarrow.ipc
@@ -72,14 +74,14 @@ cursor, floor = connect(f"grpc+tcp://{FLIGHT}"), connect(FLOOR)
 rest = http.client.HTTPConnection(REST)
 
 
-def call(method, path, body=None, **headers):
+def call(method, path, body=None, rest=rest, **headers):
     headers["Content-Type"] = "application/json"
     rest.request(method, f"/api/v1/{path}", body, headers)
     return rest.getresponse()
 
 
-def submit(sql):
-    statement = json.load(call("POST", "sessions/default/statements?wait=50", json.dumps({"code": sql})))
+def submit(sql, rest=rest):
+    statement = json.load(call("POST", "sessions/default/statements?wait=50", json.dumps({"code": sql}), rest))
     assert statement["state"] == "succeeded", statement
     return statement
 
@@ -88,8 +90,8 @@ def small_by_flight(cursor):
     return cursor.execute(SMALL).fetchall()[0][0]
 
 
-def small_by_rest():
-    return submit(SMALL)["result"]["rows"][0][0]
+def small_by_rest(rest=rest):
+    return submit(SMALL, rest)["result"]["rows"][0][0]
 
 
 def part_by_flight(cursor, partition):
@@ -121,12 +123,34 @@ def turns(measure, count, warm_ups, sides):
                 print(json.dumps({"measure": measure, "side": side, "ms": taken}))
 
 
+def processor_times(clients=8, queries=10):
+    """Spark's processor time for each query. It falls for minutes while Java compiles, so the sides take short turns."""
+    pid = submit("SELECT reflect('java.lang.ProcessHandle', 'current')")["result"]["rows"][0][0]
+    sides = {
+        "flight": (small_by_flight, [connect(f"grpc+tcp://{FLIGHT}") for _ in range(clients)]),
+        "rest": (small_by_rest, [http.client.HTTPConnection(REST) for _ in range(clients)]),
+    }
+
+    def used_ms():
+        ticks = Path(f"/proc/{pid}/stat").read_text().split()[13:15]
+        return sum(map(int, ticks)) * 1000 / os.sysconf("SC_CLK_TCK")
+
+    for turn in range(-1, 8):
+        for side, (work, connections) in sorted(sides.items(), reverse=turn % 2 == 0):
+            before = used_ms()
+            with ThreadPoolExecutor(clients) as threads:
+                list(threads.map(lambda it, work=work: [work(it) for _ in range(queries)], connections))
+            if turn >= 0:
+                print(json.dumps({"measure": "cpu", "side": side, "ms": (used_ms() - before) / clients / queries}))
+
+
 sides = {
     "flight": (lambda: small_by_flight(cursor), 1),
     "floor": (lambda: small_by_flight(floor), 1),
     "rest": (small_by_rest, 1),
 }
 turns("small", SAMPLES, WARM_UPS, sides)
+processor_times()
 if DOWNLOADS:
     # Both read the same stored result.
     partitions, schema = cursor.adbc_execute_partitions(LARGE)

@@ -12,6 +12,7 @@ const EXPLAINED: &str = "\
 Goals: ADBC fetches a large result at least as fast as REST's download in Arrow; a small query takes at most 2 ms more at
 p50 than over REST. Both are measured in turns with one Python, at one coordinator. Both downloads read the same stored
 result. The same ADBC at a server of Arrow's own, which has both results ready, shows what the driver takes by itself.
+Spark, which must run on this machine, spends at most 1.15 times as much processor time as for REST.
 
 Needs LIBRA_TEST_CLIENTS and SPARK_HOME, which `tests/run` sets.";
 
@@ -19,6 +20,7 @@ const ADDED_MS: Goal = Goal::AtMost(2.0);
 const MIN_RATE: Goal = Goal::AtLeast(1.0);
 const SCRIPT: &str = include_str!("flight.py");
 const SMALL: &str = "SELECT 1 of ADBC";
+const CPU: &str = "Spark's processor time for SELECT 1 of eight clients";
 const LARGE: &str = "large result by ADBC";
 /// Side name of ADBC with a server that only sends prepared data.
 const FLOOR: &str = "floor";
@@ -55,7 +57,9 @@ pub async fn run(options: &Options) -> Result<Report> {
     let mut own = None;
     let remote = match &options.remote {
         Some(remote) => remote.clone(),
-        None => own.insert(SparkServer::builder().start().await?).endpoint(),
+        None => own
+            .insert(SparkServer::builder().with_plugin().start().await?)
+            .endpoint(),
     };
     let rows = options.megabytes * 1_000_000 / ROW_BYTES;
     let cluster = Cluster::on(&remote).nodes(options.nodes);
@@ -81,6 +85,8 @@ pub async fn run(options: &Options) -> Result<Report> {
         };
         if line.measure == "small" {
             report.next_row(SMALL, side, line.ms, "ms");
+        } else if line.measure == "cpu" {
+            report.next_row(CPU, side, line.ms, "ms");
         } else {
             #[expect(clippy::cast_precision_loss, reason = "far less than 2^52")]
             let rate = options.megabytes as f64 * 1e3 / line.ms;
@@ -103,6 +109,7 @@ fn judge(options: &Options, report: &mut Report) {
         "ms",
         ADDED_MS,
     );
+    report.compare(CPU, "ms", Some(Goal::AtMost(1.15)));
     if options.downloads > 0 {
         let alone = "ADBC from Arrow's own server";
         for (name, side) in [("REST", "direct"), ("ADBC", "libra"), (alone, FLOOR)] {

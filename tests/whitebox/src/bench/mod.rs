@@ -18,6 +18,7 @@ pub mod limits;
 pub mod partitions;
 pub mod queue;
 pub mod report;
+pub mod reserves;
 pub mod security;
 pub mod spark;
 

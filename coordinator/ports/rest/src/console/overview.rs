@@ -27,12 +27,13 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     } = service.overview(&visit.caller, MAX_STATEMENTS).await?;
     let failed = newest_failures(&visit).await?;
     let with_slot: u64 = pools.iter().map(|pool| pool.load.running).sum();
+    let without_core = pools.iter().map(|pool| pool.waiting_for_core).sum();
     // Users see only their own statements, but may wait for those of other users. So they also get a summary of all
     // running statements.
     let others = pools::running_summary(&pools);
     let content = html! {
         h1 { "Overview" }
-        (numbers(&totals, with_slot, &cluster.nodes))
+        (numbers(&totals, with_slot, without_core, &cluster.nodes))
         div.columns {
             section {
                 h2 { a href="/pools" { "Pools" } }
@@ -68,7 +69,7 @@ async fn newest_failures(visit: &Visit) -> Result<Vec<StatementSnapshot>, Servic
 }
 
 /// The tiles. `with_slot` is the number of running statements that hold a slot, as the pools count them.
-fn numbers(totals: &Totals, with_slot: u64, nodes: &[Node]) -> Markup {
+fn numbers(totals: &Totals, with_slot: u64, without_core: u64, nodes: &[Node]) -> Markup {
     let without_slot = totals.running.saturating_sub(with_slot);
     let (sessions, limit) = totals.limited_sessions();
     let up = nodes
@@ -85,7 +86,10 @@ fn numbers(totals: &Totals, with_slot: u64, nodes: &[Node]) -> Markup {
                     }
                 }
             } }
-            div { dt { "Waiting" } dd { (totals.queued) } }
+            div { dt { "Waiting" } dd {
+                (totals.queued)
+                @if without_core > 0 { span.muted { " and " (without_core) " for a core" } }
+            } }
             div title={ "The limit is the setting " (totals.session_setting()) } {
                 dt { @if totals.shared { "Sessions of clients" } @else { "Sessions" } }
                 dd { (sessions) span.muted { " of " (limit) } }

@@ -78,22 +78,21 @@ pub(super) fn error_line(error: &StatementError) -> Markup {
 /// Why a statement waits. `None` if it does not wait.
 pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>> {
     let waiting_for = statement.waiting_for.as_ref()?;
+    let in_use = |subject: &str| {
+        let users = match &waiting_for.job_ids[..] {
+            [] => "others".to_owned(),
+            jobs => jobs.join(", "),
+        };
+        let text = format!("{subject} in use by {users}: {}", waiting_for.message);
+        Some(text.trim_end_matches(": ").to_owned().into())
+    };
     let why = match waiting_for.reason() {
         WaitReason::SparkBusy => {
             let jobs = waiting_for.job_ids.join(", ");
             return Some(format!("Spark still computes {jobs}, though already ended").into());
         }
-        WaitReason::Table => {
-            let users = match &waiting_for.job_ids[..] {
-                [] => "others".to_owned(),
-                jobs => jobs.join(", "),
-            };
-            let text = format!(
-                "table {} is in use by {users}: {}",
-                waiting_for.table, waiting_for.message
-            );
-            return Some(text.trim_end_matches(": ").to_owned().into());
-        }
+        WaitReason::Table => return in_use(&format!("table {} is", waiting_for.table)),
+        WaitReason::Core => return in_use("the cores are"),
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool runs as many statements as it may",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",

@@ -58,7 +58,7 @@ pub(super) fn table(pools: &[PoolSnapshot], slots: u64) -> Markup {
                 ("minShare", "number"), ("Weight", "number"),
             ]))
             tbody {
-                @for PoolSnapshot { record, load, .. } in pools {
+                @for PoolSnapshot { record, load, waiting_for_core, .. } in pools {
                     tr id={ "pool-" (record.name) } {
                         td {
                             a href=(statements_with("pool", &record.name)) { (record.name) }
@@ -76,7 +76,10 @@ pub(super) fn table(pools: &[PoolSnapshot], slots: u64) -> Markup {
                             (load.running)
                             @if record.max_running != 0 { span.muted { " of " (record.max_running) } }
                         }
-                        td.number { (load.queued) }
+                        td.number {
+                            (load.queued)
+                            @if *waiting_for_core > 0 { div { "and " (waiting_for_core) " for a core" } }
+                        }
                         td.number { (record.min_share) }
                         td.number {
                             (record.weight)
@@ -107,6 +110,10 @@ fn facts(pool: &PoolRecord) -> Vec<String> {
     let facts = [
         limit("maxRunSeconds", pool.max_run_seconds.into()),
         limit("maxReadBytes", pool.max_read_bytes),
+        limit("reservedSlots", pool.reserved_slots.into()),
+        limit("reservedCores", pool.reserved_cores.into()),
+        pool.preempt_after_seconds()
+            .map(|it| format!("preemptAfterSeconds {it}")),
         listed("for users", &open_to.users),
         listed("for groups", &open_to.groups),
         listed("default of users", &default_for.users),
@@ -121,7 +128,7 @@ fn path(pool: &str) -> String {
 }
 
 /// A pool's numeric form fields. Each has a name, a label, a minimum, a default for an empty field, and a help text.
-const NUMBERS: [(&str, &str, &str, &str, &str); 5] = [
+const NUMBERS: [(&str, &str, &str, &str, &str); 8] = [
     (
         "weight",
         "Weight",
@@ -157,7 +164,31 @@ const NUMBERS: [(&str, &str, &str, &str, &str); 5] = [
         "no limit",
         "Bytes that each statement reads at most; needs Libra's plug-in in Spark",
     ),
+    (
+        "reservedSlots",
+        "reservedSlots",
+        "0",
+        "0",
+        "Slots of each Spark server that no other pool takes",
+    ),
+    (
+        "reservedCores",
+        "reservedCores",
+        "0",
+        "0",
+        "Cores of each Spark server that no other pool takes",
+    ),
+    (
+        PREEMPT_AFTER,
+        PREEMPT_AFTER,
+        "0",
+        "never",
+        "How long it waits for cores before tasks of other pools are killed",
+    ),
 ];
+
+/// The only number that may have a fraction.
+const PREEMPT_AFTER: &str = "preemptAfterSeconds";
 
 /// A pool's form fields that hold lists of names. Each has a name, a label, and a default for an empty field.
 const LISTS: [(&str, &str, &str); 4] = [
@@ -185,6 +216,11 @@ fn fields(pool: &PoolRecord) -> Markup {
         limit(pool.max_running.into()),
         limit(pool.max_run_seconds.into()),
         limit(pool.max_read_bytes),
+        pool.reserved_slots.to_string(),
+        pool.reserved_cores.to_string(),
+        pool.preempt_after_seconds()
+            .map(|it| it.to_string())
+            .unwrap_or_default(),
     ];
     let open_to = pool.open_to.clone().unwrap_or_default();
     let default_for = pool.default_for.clone().unwrap_or_default();
@@ -198,7 +234,8 @@ fn fields(pool: &PoolRecord) -> Markup {
         @for ((name, label, least, empty, help), value) in NUMBERS.into_iter().zip(&values) {
             label title=(help) {
                 (label)
-                input type="number" name=(name) min=(least) placeholder=(empty) value=(value);
+                input type="number" name=(name) min=(least) placeholder=(empty) value=(value)
+                    step=[(name == PREEMPT_AFTER).then_some("any")];
             }
             (original_value(name, value))
         }
@@ -299,6 +336,15 @@ fn change_of(fields: Vec<(String, String)>) -> Result<(PoolChange, Option<bool>)
             "maxRunning" => change.max_running = Some(number(None)?),
             "maxRunSeconds" => change.max_run_seconds = Some(number(None)?),
             "maxReadBytes" => change.max_read_bytes = Some(number(None)?),
+            "reservedSlots" => change.reserved_slots = Some(number(Some(0))?),
+            "reservedCores" => change.reserved_cores = Some(number(Some(0))?),
+            PREEMPT_AFTER => {
+                let text = Some(value.trim()).filter(|it| !it.is_empty());
+                let wrong =
+                    |_| Problem::invalid(vec![FieldError::new(&*name, &*value, "a number")]);
+                change.preempt_after_seconds =
+                    Some(text.map(str::parse).transpose().map_err(wrong)?);
+            }
             "users" => change.users = names(),
             "groups" => change.groups = names(),
             "defaultForUsers" => change.default_for_users = names(),

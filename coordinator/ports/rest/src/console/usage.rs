@@ -111,6 +111,11 @@ pub(super) fn consumed(usage: &Usage) -> Markup {
                 ("Shuffled", size(usage.shuffle_bytes)),
                 ("Spilled to disk", size(usage.spill_bytes)),
                 ("Tasks", html! { (usage.tasks) @if usage.failed_tasks > 0 { ", " (usage.failed_tasks) " failed" } }),
+                ("Waited for cores", html! { (duration(usage.core_wait_ms)) }),
+                ("Preempted tasks", html! {
+                    (usage.preempted_tasks)
+                    @if usage.preempted_tasks > 0 { ", after " (duration(usage.preempted_core_ms)) " of core time" }
+                }),
             ]))
         }
     }

@@ -58,6 +58,9 @@ pub(crate) async fn put(
         max_running: Some(body.value.max_running),
         max_run_seconds: Some(body.value.max_run_seconds),
         max_read_bytes: Some(body.value.max_read_bytes),
+        reserved_slots: Some(body.value.reserved_slots),
+        reserved_cores: Some(body.value.reserved_cores),
+        preempt_after_seconds: Some(body.value.preempt_after_seconds),
         users: body.value.users,
         groups: body.value.groups,
         default_for_users: body.value.default_for_users,
@@ -100,6 +103,9 @@ pub(crate) async fn patch(
         max_running: body.value.max_running,
         max_run_seconds: body.value.max_run_seconds,
         max_read_bytes: body.value.max_read_bytes,
+        reserved_slots: body.value.reserved_slots,
+        reserved_cores: body.value.reserved_cores,
+        preempt_after_seconds: body.value.preempt_after_seconds,
         users: body.value.users,
         groups: body.value.groups,
         default_for_users: body.value.default_for_users,
@@ -133,6 +139,7 @@ pub(crate) async fn delete(
 pub(crate) fn view(pool: &PoolSnapshot) -> Pool {
     Pool {
         running_since: Timestamp::if_set(pool.running_since_ms),
+        waiting_for_core: Some(pool.waiting_for_core).filter(|it| *it > 0),
         ..Pool::of(&pool.record, pool.load.queued, pool.load.running)
     }
 }

@@ -29,7 +29,7 @@ pub(crate) const BY: [(&str, UsageBy); 3] = [
     ("tag", UsageBy::Tag),
 ];
 /// The header line of the CSV. The names are those of the JSON fields.
-const CSV_HEADER: [&str; 9] = [
+const CSV_HEADER: [&str; 12] = [
     "name",
     "statements",
     "coreSeconds",
@@ -39,6 +39,9 @@ const CSV_HEADER: [&str; 9] = [
     "spillBytes",
     "tasks",
     "failedTasks",
+    "coreWaitSeconds",
+    "preemptedTasks",
+    "preemptedCoreSeconds",
 ];
 
 pub(super) fn routes() -> OpenApiRouter<Api> {

@@ -24,6 +24,9 @@ const MIN_MATCHES: u64 = 1_000_000;
 pub(super) struct Report {
     pub(super) plans: Vec<Vec<Operator>>,
     stages: Vec<SparkStage>,
+    /// How long all its tasks have waited for cores. Older plug-ins do not tell.
+    #[serde(default, rename = "coreWaitMs")]
+    core_wait_ms: u64,
 }
 
 /// Explains where a statement spends its time. `time_ms` is how long the statement has run.
@@ -31,6 +34,7 @@ pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
     let Report {
         mut plans,
         mut stages,
+        core_wait_ms,
     } = report;
     for stage in &mut stages {
         stage.skew = skew(stage);
@@ -60,7 +64,7 @@ pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
     Profile {
         job_id: job.to_string(),
         time_ms,
-        slowest_step: slowest_step(&steps, &stages, time_ms),
+        slowest_step: slowest_step(&steps, &stages, core_wait_ms, time_ms),
         plan: steps,
         stages,
     }
@@ -93,7 +97,12 @@ fn outside_plan(steps: &[PlanStep], stages: &[SparkStage]) -> Option<PlanStep> {
     })
 }
 
-fn slowest_step(steps: &[PlanStep], stages: &[SparkStage], total_ms: u64) -> String {
+fn slowest_step(
+    steps: &[PlanStep],
+    stages: &[SparkStage],
+    core_wait_ms: u64,
+    total_ms: u64,
+) -> String {
     let slowest = steps.iter().max_by_key(|step| step.time_ms);
     let Some(slowest) = slowest.filter(|_| !stages.is_empty()) else {
         return "Spark needed no tasks for this statement.".to_owned();
@@ -106,7 +115,11 @@ fn slowest_step(steps: &[PlanStep], stages: &[SparkStage], total_ms: u64) -> Str
         )
     };
     let is_most = |ms: u64| ms > 0 && ms.saturating_mul(2) >= total_ms;
-    let waited_ms = stages.iter().map(|stage| stage.wait_ms).max().unwrap_or(0);
+    let waited_ms = stages
+        .iter()
+        .map(|stage| stage.wait_ms)
+        .fold(core_wait_ms, u64::max)
+        .min(total_ms);
     let computed_ms: u64 = steps.iter().map(|step| step.time_ms).sum();
     let what = what_it_does(slowest);
     if is_most(waited_ms) {
@@ -121,6 +134,11 @@ fn slowest_step(steps: &[PlanStep], stages: &[SparkStage], total_ms: u64) -> Str
     } else if is_most(computed_ms) {
         let longest = part(slowest.time_ms);
         format!("No step stands out. The longest one took {longest}: {what}.")
+    } else if waited_ms >= MIN_DELAY_MS && is_most(waited_ms + computed_ms) {
+        let (computed, waited) = (part(computed_ms), readable_duration(waited_ms));
+        format!(
+            "Spark's tasks took {computed}. For {waited}, Spark had no free core for this statement."
+        )
     } else {
         let computed = part(computed_ms);
         format!(

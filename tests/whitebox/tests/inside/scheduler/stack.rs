@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_actors::fair::allocate::shares;
-use libra_actors::fair::model::PoolShare;
+use libra_proto::types::{PoolShare, shares};
 use libra_tests::harness::{Libra, Submit};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;

@@ -15,6 +15,7 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.protocol.ApplicationMessages.Report;
 import org.libra.spark.protocol.ApplicationMessages.Response;
+import org.libra.spark.scheduler.CoreScheduler;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.collection.immutable.Seq;
@@ -79,6 +80,7 @@ public final class Application {
     Thread signs = new Thread(application::showLife, "libra");
     signs.setDaemon(true);
     signs.start();
+    CoreScheduler.disableReserves();
     SparkSession session = application.serve();
     application.hasStarted = true;
     SparkContext context = session.sparkContext();

@@ -3,7 +3,10 @@ package org.libra.spark;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
@@ -18,6 +21,8 @@ import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.scheduler.FindPreemptibleStages;
+import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
@@ -97,7 +102,26 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(session -> new RegisterCancellableWrites.BeforeAnalysis());
     extensions.injectPlanNormalizationRule(
         session -> new RegisterCancellableWrites.BeforeExecution());
+    extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(extensions);
+  }
+
+  /**
+   * Returns the rules that support core scheduling. They are wrapped in a ColumnarRule, the only
+   * Spark hook that sees every physical plan, adaptive or not.
+   */
+  private static ColumnarRule rulesForCores(SparkSession session) {
+    return new ColumnarRule() {
+      @Override
+      public Rule<SparkPlan> preColumnarTransitions() {
+        return new ReturnCommandRowsFromDriver();
+      }
+
+      @Override
+      public Rule<SparkPlan> postColumnarTransitions() {
+        return new FindPreemptibleStages(session);
+      }
+    };
   }
 
   /**

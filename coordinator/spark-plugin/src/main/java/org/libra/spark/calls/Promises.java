@@ -10,6 +10,7 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
 import scala.Tuple2;
@@ -55,6 +56,7 @@ final class Promises {
     if (Grants.current().mode == Grants.Mode.ON) {
       all.add(checkKeys(context.conf()));
     }
+    all.addAll(CoreScheduler.of(context).promiseReports());
     return all;
   }
 

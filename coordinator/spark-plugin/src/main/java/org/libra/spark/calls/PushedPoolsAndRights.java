@@ -3,9 +3,10 @@ package org.libra.spark.calls;
 import org.apache.spark.SparkContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.scheduler.CoreScheduler;
 
 /**
- * The pools and rights that Libra has pushed to this server, with their revision.
+ * The scheduler pools and access rights that Libra has pushed to this server, with their revision.
  *
  * <p>Each statement carries the minimum revision that it needs. A server with an older revision
  * refuses the statement. Libra then pushes the current state, and sends the statement again.
@@ -58,7 +59,7 @@ public final class PushedPoolsAndRights {
   static synchronized String update(PoolsAndRightsUpdate state, SparkContext currentContext) {
     Revision sent = Revision.parse(state.revision());
     if (context != currentContext || revision.isBefore(sent)) {
-      SchedulerPools.update(state.pools(), currentContext);
+      CoreScheduler.of(currentContext).updatePools(state.pools());
       Grants.update(state.rights());
       revision = sent;
       context = currentContext;

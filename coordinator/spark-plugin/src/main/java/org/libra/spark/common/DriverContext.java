@@ -34,7 +34,10 @@ public final class DriverContext {
   public static final String SESSION_ID_PROPERTY = "libra.session";
 
   /** Spark's local property with the id of the streaming query that a thread works for. */
-  private static final String STREAM = "sql.streaming.queryId";
+  public static final String STREAM_ID_PROPERTY = "sql.streaming.queryId";
+
+  /** The session setting that allows Libra to rerun user code, such as UDFs. */
+  public static final String REPEAT_CODE_KEY = "spark.libra.repeatQueriesWithCode";
 
   private static volatile SparkContext last;
 
@@ -63,7 +66,8 @@ public final class DriverContext {
    * "" in a streaming query or a batch program, where one id would span many statements.
    */
   public static String clientOperationId() {
-    return localProperty(OPERATION_START_PROPERTY) == null || localProperty(STREAM) != null
+    return localProperty(OPERATION_START_PROPERTY) == null
+            || localProperty(STREAM_ID_PROPERTY) != null
         ? ""
         : operationId();
   }
@@ -74,7 +78,7 @@ public final class DriverContext {
    */
   public static long operationStartNanos() {
     String started = localProperty(OPERATION_START_PROPERTY);
-    return started == null || localProperty(STREAM) != null
+    return started == null || localProperty(STREAM_ID_PROPERTY) != null
         ? System.nanoTime()
         : Long.parseLong(started);
   }

@@ -45,11 +45,11 @@ public final class BatchListener extends SparkListener {
   private static String applicationId = "";
   private static long writtenAt;
 
-  private final int coresPerTask;
+  private final double coresPerTask;
   private boolean isUiKnown;
 
   public BatchListener(SparkConf conf) {
-    coresPerTask = conf.getInt("spark.task.cpus", 1);
+    coresPerTask = conf.getDouble("spark.task.cpus", 1);
   }
 
   /** The content of the file that the listener writes and {@code BatchDriver} reads. */

@@ -40,7 +40,10 @@ public final class BatchMessages {
       long shuffleBytes,
       long spillBytes,
       long tasks,
-      long failedTasks) {}
+      long failedTasks,
+      @MayBeAbsent double coreWaitSeconds,
+      @MayBeAbsent long preemptedTasks,
+      @MayBeAbsent double preemptedCoreSeconds) {}
 
   /**
    * A coordinator's answer to a {@link Report}.

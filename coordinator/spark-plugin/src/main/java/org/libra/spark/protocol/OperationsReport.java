@@ -17,7 +17,10 @@ public record OperationsReport(
    * The totals of one operation.
    *
    * @param tasks the number of ended tasks, including the failed ones
-   * @param lockWait null if the operation does not wait for a lock
+   * @param coreWaitMs how long the operation has waited for cores with no task running
+   * @param preemptedCoreMs the core time of preempted tasks, which is not part of {@code coreMs}
+   * @param coreWait null unless the operation is waiting for cores with no task running
+   * @param lockWait null if the operation is not waiting for a lock
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
    */
@@ -30,13 +33,25 @@ public record OperationsReport(
       long spillBytes,
       long tasks,
       long failedTasks,
+      long coreWaitMs,
+      long preemptedTasks,
+      long preemptedCoreMs,
+      @MayBeAbsent CoreWait coreWait,
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
       List<GrantMessages.Grant> missingRights) {}
 
   /**
-   * A wait for the lock of a table.
+   * Explains why an operation is waiting for cores.
+   *
+   * @param holders the ids of the operations that hold the most cores
+   * @param sparedWork the kinds of work that occupy the needed cores but are exempt from preemption
+   */
+  public record CoreWait(List<String> holders, List<String> sparedWork) {}
+
+  /**
+   * The table lock that an operation is waiting for.
    *
    * @param blockingOperations the ids of the operations that must end first
    */

@@ -14,8 +14,17 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
    *
    * @param minShare the guaranteed number of cores
    * @param schedulingMode {@code FAIR} or {@code FIFO}
+   * @param reservedCores the number of cores that other pools may not use
+   * @param preemptAfterMs how long the pool waits for cores before it preempts other pools' tasks;
+   *     null for never
    */
-  public record Pool(String name, int weight, int minShare, String schedulingMode) {}
+  public record Pool(
+      String name,
+      int weight,
+      int minShare,
+      String schedulingMode,
+      @MayBeAbsent int reservedCores,
+      @MayBeAbsent Long preemptAfterMs) {}
 
   /**
    * All grants of the cluster.

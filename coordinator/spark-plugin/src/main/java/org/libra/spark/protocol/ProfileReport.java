@@ -6,9 +6,10 @@ import java.util.List;
 /**
  * The plans of an operation, and the stages that compute them.
  *
- * @param plans the operators of each plan; empty if Spark has forgotten the plans
+ * @param plans the operators of each plan; empty if Spark no longer retains the plans
+ * @param coreWaitMs how long the operation has waited for cores with no task running
  */
-public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
+public record ProfileReport(List<List<Operator>> plans, List<Stage> stages, long coreWaitMs) {
   /**
    * A node of a physical plan.
    *
@@ -27,8 +28,8 @@ public record ProfileReport(List<List<Operator>> plans, List<Stage> stages) {
   /**
    * A stage of a Spark job.
    *
-   * @param waitMs how long the stage waited for its first core
-   * @param timeMs how long the stage has run since then
+   * @param waitMs how long the stage has waited for cores with no task running
+   * @param timeMs how long the stage has run
    * @param longestTask null until a task has started
    * @param medianTask the task with the median duration; null until a task has started
    */

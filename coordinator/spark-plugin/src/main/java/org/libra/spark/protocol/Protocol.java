@@ -10,9 +10,15 @@ public final class Protocol {
   /** The protocol version. Increase it only for an incompatible change. */
   public static final int VERSION = 1;
 
-  /** The optional calls that this plug-in answers. */
+  /** The optional protocol features that this plug-in supports. */
   public static final List<String> FEATURES =
-      List.of("catalog-object", "missing-rights", "table-locks", "promises", "stopped-write");
+      List.of(
+          "catalog-object",
+          "missing-rights",
+          "table-locks",
+          "promises",
+          "stopped-write",
+          "reserves");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or

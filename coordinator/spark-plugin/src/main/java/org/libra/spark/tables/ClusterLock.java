@@ -1,6 +1,7 @@
 package org.libra.spark.tables;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
@@ -18,6 +19,12 @@ import org.libra.spark.usage.OperationTracker;
  */
 public final class ClusterLock implements AutoCloseable {
   private static final InProcessLocks IN_PROCESS = new InProcessLocks();
+
+  /**
+   * The maximum length of a lock name. Coordinators reject a batch's request for a longer name, so
+   * the batch would wait for the lock forever.
+   */
+  private static final int MAX_NAME_BYTES = 8 << 10;
 
   private final LockStorage storage;
   private InProcessLocks.Handle inProcess;
@@ -55,6 +62,10 @@ public final class ClusterLock implements AutoCloseable {
       Configuration conf,
       LockStorage storage)
       throws IOException {
+    if (storage.registry() != null
+        && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
+      throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
+    }
     ClusterLock lock = new ClusterLock(storage);
     try {
       LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, lockFolder, conf));

@@ -1,5 +1,6 @@
 package org.libra.spark.usage;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Date;
 import java.util.HashMap;
@@ -65,7 +66,15 @@ public final class ProfileCollector extends SparkListener {
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
       BoundedMaps.withMaxSize(MAX_KEPT);
 
+  /** How long each stage has waited for a core, in milliseconds. */
+  private static final Map<Integer, Long> CORE_WAITS = BoundedMaps.withMaxSize(MAX_KEPT);
+
   private ProfileCollector() {}
+
+  /** Adds to the total time that a stage has waited for a core. */
+  public static void recordCoreWait(int stageId, Duration time) {
+    CORE_WAITS.merge(stageId, time.toMillis(), Long::sum);
+  }
 
   /** Starts to collect profiles. Call this once for each SparkContext. */
   public static void startListening(SparkContext context) {
@@ -133,7 +142,8 @@ public final class ProfileCollector extends SparkListener {
         stages.stream()
             .map(id -> stage(id, context.statusStore()))
             .filter(Objects::nonNull)
-            .toList());
+            .toList(),
+        OperationTracker.coreWaitMs(operation));
   }
 
   /** Returns the values of all metrics of a plan, as Spark shows them. */
@@ -213,10 +223,12 @@ public final class ProfileCollector extends SparkListener {
     long end = timeOf(stage.completionTime(), now);
     long begin = timeOf(stage.firstTaskLaunchedTime(), end);
     int begun = stage.numCompleteTasks() + stage.numActiveTasks();
+    long submitted = timeOf(stage.submissionTime(), begin);
+    long waitMs = Math.max(begin - submitted, CORE_WAITS.getOrDefault(id, 0L));
     return new Stage(
         id,
-        Math.max(0, begin - timeOf(stage.submissionTime(), begin)),
-        Math.max(0, end - begin),
+        waitMs,
+        Math.max(0, end - submitted - waitMs),
         stage.numTasks(),
         stage.diskBytesSpilled(),
         task(0, stage, store, now),

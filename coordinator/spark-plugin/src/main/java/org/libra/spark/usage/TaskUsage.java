@@ -1,5 +1,6 @@
 package org.libra.spark.usage;
 
+import org.apache.spark.TaskKilled;
 import org.apache.spark.executor.TaskMetrics;
 import org.apache.spark.scheduler.AccumulableInfo;
 import org.apache.spark.scheduler.SparkListenerTaskEnd;
@@ -7,6 +8,9 @@ import org.libra.spark.protocol.BatchMessages;
 
 /** The summed resource usage of a set of tasks. This class is not thread-safe. */
 public final class TaskUsage {
+  /** The kill reason passed to Spark when Libra preempts a task to free a core for another pool. */
+  public static final String PREEMPTION_KILL_REASON = "preempted by Libra";
+
   long coreMs;
   long readBytes;
   long writtenBytes;
@@ -14,13 +18,21 @@ public final class TaskUsage {
   long spillBytes;
   long tasks;
   long failedTasks;
+  long preemptedTasks;
+  long preemptedCoreMs;
 
   /** Returns what an ended task has consumed. */
-  public static TaskUsage of(SparkListenerTaskEnd event, int coresPerTask) {
+  public static TaskUsage of(SparkListenerTaskEnd event, double coresPerTask) {
     TaskUsage usage = new TaskUsage();
+    if (event.reason() instanceof TaskKilled kill && kill.reason().equals(PREEMPTION_KILL_REASON)) {
+      // Count a preempted task separately, and do not charge its resource usage to the user.
+      usage.preemptedTasks = 1;
+      usage.preemptedCoreMs = Math.round(event.taskInfo().duration() * coresPerTask);
+      return usage;
+    }
     TaskMetrics metrics = event.taskMetrics();
     if (metrics != null) {
-      usage.coreMs = metrics.executorRunTime() * coresPerTask;
+      usage.coreMs = Math.round(metrics.executorRunTime() * coresPerTask);
       usage.readBytes = metrics.inputMetrics().bytesRead();
       usage.writtenBytes = metrics.outputMetrics().bytesWritten();
       usage.shuffleBytes = metrics.shuffleWriteMetrics().bytesWritten();
@@ -56,11 +68,25 @@ public final class TaskUsage {
     spillBytes += other.spillBytes;
     tasks += other.tasks;
     failedTasks += other.failedTasks;
+    preemptedTasks += other.preemptedTasks;
+    preemptedCoreMs += other.preemptedCoreMs;
   }
 
-  /** Returns these totals for the report of a batch. */
+  /**
+   * Converts these totals for a batch's report. The wait and preemption figures are zero, because a
+   * batch does not share its cores.
+   */
   public BatchMessages.ResourceUsage toResourceUsage() {
     return new BatchMessages.ResourceUsage(
-        coreMs / 1000.0, readBytes, writtenBytes, shuffleBytes, spillBytes, tasks, failedTasks);
+        coreMs / 1000.0,
+        readBytes,
+        writtenBytes,
+        shuffleBytes,
+        spillBytes,
+        tasks,
+        failedTasks,
+        0,
+        0,
+        0);
   }
 }

@@ -1,0 +1,67 @@
+package org.libra.spark.scheduler;
+
+import java.util.ArrayList;
+import java.util.List;
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.SchedulingMode;
+import org.libra.spark.compat.HiddenTasks;
+import org.libra.spark.protocol.PromiseReport;
+
+/** Checks whether core reservation and preemption can work fully on this server. */
+final class CorePromise {
+  private static final String PROMISE = "A short query does not wait for long ones";
+  private static final String DOCUMENT = " (deploy/docs/reserves.md)";
+
+  private CorePromise() {}
+
+  /**
+   * Returns one report per problem, or a single report that there is none. {@code
+   * configuredReserves} is the sum of all pools' {@code reservedCores} settings.
+   */
+  static List<PromiseReport> check(SparkContext context, CoreGate gate, int configuredReserves) {
+    if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
+      return List.of(
+          report(
+              "off",
+              "Spark's scheduler has no pools",
+              "start Spark with spark.scheduler.mode=FAIR"));
+    }
+    if (!HiddenTasks.isSupported()) {
+      return List.of(
+          report(
+              "off", "this build of Spark has another scheduler", "use a release of Apache Spark"));
+    }
+    List<PromiseReport> reports = new ArrayList<>();
+    int reserved = gate.reservedCores();
+    if (reserved < configuredReserves) {
+      reports.add(
+          report(
+              reserved == 0 && gate.cores() > 0 ? "off" : "limited",
+              "reserves take at most half of its %d cores, so they shrink from %d to %d"
+                  .formatted(gate.cores(), configuredReserves, reserved),
+              "give Spark more cores, or lower reservedCores"));
+    }
+    if (reserved > 0 && context.defaultParallelism() == gate.cores()) {
+      reports.add(
+          report(
+              "limited",
+              "Spark cuts work into %d tasks, but other pools get only %d cores, so they are slower"
+                  .formatted(gate.cores(), gate.cores() - reserved),
+              "set spark.default.parallelism=" + (gate.cores() - reserved)));
+    }
+    if (reserved > 0
+        && (context.isLocal() || context.conf().getInt("spark.executor.cores", 0) != 1)) {
+      reports.add(
+          report(
+              "limited",
+              "a reserved core shares its memory with other tasks. While large sorts hold all of"
+                  + " it, a query that groups, joins or sorts can wait",
+              "nothing, if that is rare; otherwise use executors with spark.executor.cores=1"));
+    }
+    return reports.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : reports;
+  }
+
+  private static PromiseReport report(String state, String reason, String cure) {
+    return new PromiseReport(PROMISE, state, reason, cure + DOCUMENT);
+  }
+}

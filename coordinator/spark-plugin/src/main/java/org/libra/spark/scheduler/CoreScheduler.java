@@ -1,0 +1,170 @@
+package org.libra.spark.scheduler;
+
+import com.google.common.util.concurrent.ThreadFactoryBuilder;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.TimeUnit;
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.SchedulingMode;
+import org.apache.spark.scheduler.TaskSetManager;
+import org.libra.spark.protocol.OperationsReport.CoreWait;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
+import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.scheduler.CoreGate.GatedPool;
+import org.libra.spark.usage.OperationTracker;
+import org.libra.spark.usage.ProfileCollector;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import scala.Option;
+
+/**
+ * Puts Libra's pools into Spark's scheduler. Ten times a second this class divides the cores among
+ * the pools, preempts tasks, and records which operations are waiting.
+ */
+public final class CoreScheduler {
+  private static final Logger LOG = LoggerFactory.getLogger(CoreScheduler.class);
+  private static final long INTERVAL_MS = 100;
+
+  /** The maximum number of running operations to report as blocking one that waits for cores. */
+  private static final int MAX_HOLDERS = 20;
+
+  private static final ThreadFactory THREADS =
+      new ThreadFactoryBuilder().setNameFormat("libra-scheduler-%d").setDaemon(true).build();
+  private static final ExecutorService KILLS = Executors.newCachedThreadPool(THREADS);
+
+  private static CoreScheduler current;
+  private static volatile boolean hasReserves = true;
+
+  private final ScheduledExecutorService timer =
+      Executors.newSingleThreadScheduledExecutor(THREADS);
+  private final SparkContext context;
+  private final CoreGate gate;
+  private final Preemption preemption;
+  private List<PoolsAndRightsUpdate.Pool> pools = List.of();
+  private long lastCheck = System.nanoTime();
+
+  private CoreScheduler(SparkContext context) {
+    this.context = context;
+    gate = new CoreGate(context.taskScheduler().rootPool());
+    preemption = new Preemption(context, gate);
+  }
+
+  /** Returns the scheduler of a SparkContext, and starts it if necessary. */
+  public static synchronized CoreScheduler of(SparkContext context) {
+    if (current == null || current.context != context) {
+      current = new CoreScheduler(context);
+      current.timer.scheduleWithFixedDelay(current::check, 0, INTERVAL_MS, TimeUnit.MILLISECONDS);
+    }
+    return current;
+  }
+
+  /**
+   * Turns off core reservation. Call this on a single-session server, where no other session could
+   * use the reserved cores.
+   */
+  public static void disableReserves() {
+    hasReserves = false;
+  }
+
+  /** Applies Libra's pool settings to Spark's scheduler. */
+  public void updatePools(List<PoolsAndRightsUpdate.Pool> newPools) {
+    synchronized (context.taskScheduler()) {
+      pools = newPools;
+      if (context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
+        gate.update(pools, hasReserves);
+      }
+      gate.divide(cores());
+    }
+  }
+
+  /**
+   * Reports whether core reservation and preemption work on this server. Returns an empty list if
+   * no pool uses either feature.
+   */
+  public List<PromiseReport> promiseReports() {
+    synchronized (context.taskScheduler()) {
+      int reserved = hasReserves ? pools.stream().mapToInt(it -> it.reservedCores()).sum() : 0;
+      boolean preempts = pools.stream().anyMatch(it -> it.preemptAfterMs() != null);
+      return reserved > 0 || preempts ? CorePromise.check(context, gate, reserved) : List.of();
+    }
+  }
+
+  private int cores() {
+    return context.maxNumConcurrentTasks(context.resourceProfileManager().defaultResourceProfile());
+  }
+
+  private void check() {
+    if (context.isStopped()) {
+      timer.shutdown();
+      return;
+    }
+    try {
+      boolean canStart;
+      synchronized (context.taskScheduler()) {
+        long now = System.nanoTime();
+        gate.divide(cores());
+        preemption.chooseVictims(now).forEach(it -> KILLS.execute(() -> preemption.kill(it)));
+        List<TaskSetManager> stages = Stages.below(context.taskScheduler().rootPool());
+        stages.forEach(this::abortIfItNeedsReserves);
+        recordWaits(stages, Duration.ofNanos(now - lastCheck));
+        lastCheck = now;
+        canStart =
+            stages.stream().anyMatch(it -> Stages.waitingTasks(it) > 0 && gate.hasCoreFor(it));
+      }
+      if (canStart) {
+        // Trigger scheduling, because Spark does not notice when a reserved core becomes usable.
+        context.schedulerBackend().reviveOffers();
+      }
+    } catch (RuntimeException | LinkageError | VirtualMachineError error) {
+      // Only log the error. An uncaught exception would cancel all future runs of this check.
+      LOG.warn("cannot divide the cores among the pools", error);
+    }
+  }
+
+  /**
+   * Aborts a barrier stage that needs cores reserved for other pools, since it would wait forever.
+   */
+  private void abortIfItNeedsReserves(TaskSetManager stage) {
+    if (stage.isBarrier()
+        && Stages.waitingTasks(stage) == stage.numTasks()
+        && stage.parent() instanceof GatedPool pool) {
+      int usable = gate.cores() - gate.reservedCores() + pool.account.reserve;
+      if (usable < stage.numTasks() && stage.numTasks() <= gate.cores()) {
+        String message =
+            "The barrier stage needs %d cores at once, but pool %s can use only %d. The others are"
+                + " reserved. Use fewer partitions, or lower reservedCores of the other pools.";
+        stage.abort(message.formatted(stage.numTasks(), pool.name(), usable), Option.empty());
+      }
+    }
+  }
+
+  /**
+   * Records which stages and operations are waiting for cores. Each is assumed to have waited since
+   * the last check, which is accurate on average.
+   */
+  private void recordWaits(List<TaskSetManager> stages, Duration sinceLastCheck) {
+    Map<String, Integer> running = OperationTracker.runningTasks(context);
+    List<String> holders =
+        running.entrySet().stream()
+            .sorted(Map.Entry.<String, Integer>comparingByValue().reversed())
+            .limit(MAX_HOLDERS)
+            .map(Map.Entry::getKey)
+            .sorted()
+            .toList();
+    Map<String, CoreWait> waits = new HashMap<>();
+    for (TaskSetManager stage : stages) {
+      if (stage.runningTasks() == 0 && Stages.waitingTasks(stage) > 0 && !gate.hasCoreFor(stage)) {
+        ProfileCollector.recordCoreWait(stage.stageId(), sinceLastCheck);
+        waits.put(Stages.operationId(stage), new CoreWait(holders, preemption.sparedWork(stage)));
+      }
+    }
+    waits.keySet().removeAll(running.keySet());
+    OperationTracker.recordCoreWaits(waits, sinceLastCheck);
+  }
+}

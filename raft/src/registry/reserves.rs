@@ -1,0 +1,102 @@
+//! Slots that are kept free for a pool (invariant I18 in `ARCHITECTURE.md`).
+
+use std::collections::BTreeMap;
+
+use libra_proto::registry::{PoolRecord, StatementRecord};
+use libra_proto::types::{PoolShare, fit_reserves, free_for_pool, shares};
+
+use super::indexes::Endpoint;
+use super::records::has_intent;
+use super::state::Registry;
+
+/// A statement counts as the reserve of its pool for this long. The plug-in has the same time for cores.
+const YOUNG_FOR_MS: u64 = 10_000;
+
+impl Registry {
+    /// The reserved slots of each pool that wants some on the endpoint. The application of a single session has none.
+    pub fn slot_reserves(&self, endpoint: &str) -> Vec<(&PoolRecord, u32)> {
+        let is_shared = self.endpoint(endpoint).is_some();
+        let pools: Vec<_> = self
+            .pools()
+            .filter(|it| is_shared && it.reserved_slots > 0)
+            .collect();
+        let configured: Vec<u32> = pools.iter().map(|it| it.reserved_slots).collect();
+        pools
+            .into_iter()
+            .zip(fit_reserves(self.slots_of(endpoint), &configured))
+            .collect()
+    }
+
+    /// How many free slots of the endpoint the pool may take. The pool's own limit does not matter here.
+    pub(super) fn free_slots(&self, endpoint: &str, pool: &str) -> u32 {
+        let reserves = self.unused_reserves(endpoint);
+        let free = self
+            .slots_of(endpoint)
+            .saturating_sub(self.slots_taken(endpoint));
+        free_for_pool(
+            free,
+            reserves.get(pool).copied().unwrap_or(0),
+            reserves.values().sum(),
+        )
+    }
+
+    /// The number of slots that are kept free now, by pool.
+    pub(super) fn unused_reserves(&self, endpoint: &str) -> BTreeMap<&str, u32> {
+        let reserves = self.slot_reserves(endpoint).into_iter();
+        reserves
+            .map(|(pool, reserve)| {
+                (
+                    pool.name.as_str(),
+                    self.unused_reserve(endpoint, &pool.name, reserve),
+                )
+            })
+            .collect()
+    }
+
+    /// Long statements do not use up the reserve. So that they cannot push other pools out, nothing is kept beyond twice
+    /// the reserve, or the pool's share if that is larger.
+    fn unused_reserve(&self, endpoint: &str, pool: &str, reserve: u32) -> u32 {
+        let found = self.index.endpoints.get(endpoint);
+        let Some((found, usage)) = found.and_then(|it| Some((it, it.pools.get(pool)?))) else {
+            return reserve;
+        };
+        let running = usage
+            .running
+            .iter()
+            .rev()
+            .filter_map(|job| self.statement(*job));
+        let young = running
+            .filter(|it| self.counts_as_reserve(it))
+            .take(reserve as usize);
+        let unused = reserve - young.count() as u32;
+        let slots = self.slots_of(endpoint);
+        let limit = (2 * reserve).min(slots.saturating_sub(1));
+        if unused == 0 || usage.taken + unused <= limit {
+            return unused;
+        }
+        let limit = limit.max(self.share_among_busy_pools(slots, found, pool));
+        unused.min(limit.saturating_sub(usage.taken))
+    }
+
+    fn counts_as_reserve(&self, statement: &StatementRecord) -> bool {
+        let mut own_locks = self
+            .locks()
+            .filter(|(_, lock)| lock.operation == statement.operation_id);
+        self.clock_ms() < statement.started_at_ms + YOUNG_FOR_MS
+            && !has_intent(statement)
+            && own_locks.all(|(_, lock)| self.locks_before(lock).next().is_none())
+    }
+
+    fn share_among_busy_pools(&self, slots: u32, endpoint: &Endpoint, pool: &str) -> u32 {
+        let busy: Vec<_> = endpoint
+            .pools
+            .keys()
+            .filter_map(|name| self.pool(name))
+            .collect();
+        let terms: Vec<_> = busy.iter().copied().map(PoolShare::from).collect();
+        let mut shares = busy.iter().zip(shares(slots, &terms));
+        shares
+            .find(|(it, _)| it.name == pool)
+            .map_or(0, |(_, share)| share)
+    }
+}

@@ -1,0 +1,143 @@
+//! Slots that are kept free for a pool.
+
+use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::types::RESERVES_LEVEL;
+
+use super::bench::*;
+use super::nodes_bench::raise;
+
+/// A server whose pool `quick` has one reserved slot. `default` has a far higher weight.
+fn bench_of_one_session(slots: u32, level: u32) -> Bench {
+    let mut bench = Bench::with_open_session(slots);
+    bench.done(raise(level));
+    let quick = PoolRecord {
+        reserved_slots: 1,
+        ..pool("quick", 0)
+    };
+    let default = PoolRecord {
+        weight: 100,
+        ..pool("default", 0)
+    };
+    for pool in [quick, default].map(Some) {
+        bench.done(Kind::PutPool(PutPool {
+            pool,
+            ..PutPool::default()
+        }));
+    }
+    bench
+}
+
+fn bench(slots: u32) -> Bench {
+    let mut bench = bench_of_one_session(slots, RESERVES_LEVEL);
+    let endpoints = vec![EndpointRecord {
+        name: ENDPOINT.to_owned(),
+        ..EndpointRecord::default()
+    }];
+    bench.done(Kind::SeedEndpoints(SeedEndpoints { endpoints }));
+    bench
+}
+
+fn submit_all<const N: usize>(bench: &mut Bench, pools: [&str; N]) -> [StatementState; N] {
+    pools.map(|pool| {
+        let operation = format!("op-{}", bench.registry.applied_index());
+        let submit = Kind::Submit(submit_to("a", pool, &operation));
+        bench.submitted(submit).statement.unwrap().state()
+    })
+}
+
+#[test]
+fn a_pool_with_a_reserve_starts_at_once_while_others_wait() {
+    let mut bench = bench(3);
+    assert_eq!(
+        submit_all(&mut bench, ["default"; 3]),
+        [Running, Running, Queued]
+    );
+    assert!(bench.jobs(start(&[3])).is_empty());
+    let pools = bench.registry.demand(ENDPOINT).pools;
+    assert_eq!((&*pools[1].name, pools[1].unused_reserve), ("quick", 1));
+    assert_eq!(submit_all(&mut bench, ["quick"; 2]), [Running, Queued]);
+}
+
+#[test]
+fn a_statement_that_is_long_or_cancelled_or_locked_out_is_not_the_reserve() {
+    let wait_for_lock = |bench: &mut Bench| {
+        let own = bench.statement(1).operation_id.clone();
+        let locks = [(1, String::new()), (2, own)].map(|(id, operation)| Lock {
+            id,
+            operation,
+            name: "t".to_owned(),
+            is_exclusive: true,
+            ..Lock::default()
+        });
+        let owner = Some(LockOwner {
+            process: "p".to_owned(),
+            server: ENDPOINT.to_owned(),
+            sequence: 1,
+            locks: locks.into(),
+            ..LockOwner::default()
+        });
+        bench.done(Kind::SyncLocks(SyncLocks { owner }));
+    };
+    let next_after = |change: fn(&mut Bench)| {
+        let mut bench = bench(3);
+        submit_all(&mut bench, ["quick", "default"]);
+        change(&mut bench);
+        submit_all(&mut bench, ["default"])
+    };
+    assert_eq!(next_after(|bench| bench.now += 9_000), [Running]);
+    assert_eq!(next_after(|bench| bench.now += 10_000), [Queued]);
+    assert_eq!(next_after(|bench| drop(bench.done(cancel(1)))), [Queued]);
+    assert_eq!(next_after(wait_for_lock), [Queued]);
+}
+
+#[test]
+fn long_statements_get_no_more_than_twice_the_reserve() {
+    let mut bench = bench(4);
+    submit_all(
+        &mut bench,
+        ["quick", "quick", "default", "default", "default"],
+    );
+    bench.now += 10_000;
+    bench.done(ends(3, Succeeded));
+    assert_eq!(bench.jobs(start(&[5])), [5]);
+}
+
+#[test]
+fn a_reserve_never_locks_other_pools_out() {
+    assert_eq!(submit_all(&mut bench(1), ["default"]), [Running]);
+    let mut bench = bench(2);
+    submit_all(&mut bench, ["quick"]);
+    bench.now += 10_000;
+    submit_all(&mut bench, ["default"]);
+    bench.jobs(start(&[2]));
+    assert_eq!(bench.state(2), Running);
+}
+
+#[test]
+fn a_server_of_one_session_has_no_reserve() {
+    let mut bench = bench_of_one_session(2, RESERVES_LEVEL);
+    assert_eq!(submit_all(&mut bench, ["default"; 2]), [Running; 2]);
+}
+
+#[test]
+fn nothing_is_stored_that_older_nodes_do_not_know() {
+    let mut bench = bench_of_one_session(2, RESERVES_LEVEL - 1);
+    assert_eq!(bench.registry.pool("quick"), Some(&pool("quick", 0)));
+    submit_all(&mut bench, ["default"]);
+    bench.done(ends(1, Succeeded));
+    let usage = Some(Usage {
+        core_wait_ms: 1,
+        preempted_tasks: 2,
+        preempted_core_ms: 3,
+        ..Usage::default()
+    });
+    let statements = vec![StatementUsage {
+        job: 1,
+        usage,
+        ..StatementUsage::default()
+    }];
+    bench.done(Kind::RecordUsage(RecordUsage { statements }));
+    assert_eq!(bench.statement(1).usage, Some(Usage::default()));
+}

@@ -1,0 +1,162 @@
+"""Reserves and preemption as users see them, on two cores and a reserved one. Long tasks sleep until they are cancelled."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from adbc_driver_flightsql import dbapi
+
+sys.path.append(str(Path(__file__).parents[2] / "src/scenarios/preemption"))
+from pool_client import active, call, cancel_all, current, get_text, rows_of, run, running_tasks, session
+from pool_client import set_pool, submit, until, until_tasks
+
+
+def sleeping(tasks, ms=3_600_000):
+    return f"SELECT id, reflect('java.lang.Thread', 'sleep', {ms}L) AS nothing FROM range(0, {tasks}, 1, {tasks})"
+
+
+def admin(*words):
+    command = [os.environ["PROGRAM"], "admin", "--endpoint", f"127.0.0.1:{os.environ['GRPC_PORT']}", *words]
+    return " ".join(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout.split())
+
+
+def until_waits(statement, words=""):
+    def look():
+        waiting = current(statement).get("waitingFor", {})
+        return waiting.get("reason") == "core" and words in waiting.get("message", "") and waiting
+
+    return until(f"{statement['jobId']} waits for a core ({words})", look)
+
+
+def take_cores(sql):
+    statement = submit(sql, "low-priority")
+    until_tasks(2)
+    return statement
+
+
+def an_interactive_query_has_a_slot_and_a_core():
+    take_cores(sleeping(5))
+    for _ in range(11):
+        submit(sleeping(5), "low-priority")
+    assert len(active("running")) == 9
+    assert run("SELECT id % 2, count(*) FROM range(10) GROUP BY 1 ORDER BY 1", "interactive") == [[0, 5], [1, 5]]
+    assert session("interactive").range(3).count() == 3
+    until_tasks(2)
+    set_pool("interactive", reservedSlots=0, reservedCores=0)
+    until_tasks(3)
+    assert len(active("running")) == 10
+    assert set_pool("interactive", reservedSlots=None, reservedCores=None)["reservedCores"] == 1
+
+
+def commands_need_no_core():
+    run("CREATE TABLE orders (id INT) USING parquet")
+    take_cores(sleeping(2))
+    spark = session("default")
+    for sql in ["SHOW TABLES", "SHOW SCHEMAS", "DESCRIBE orders", "SET my.key=1", "SET -v", "EXPLAIN SELECT * FROM orders", "USE default"]:
+        assert bool(run(sql)) == bool(spark.sql(sql).collect()) == (sql != "USE default"), sql
+    with dbapi.connect(f"grpc+tcp://127.0.0.1:{os.environ['FLIGHT_PORT']}", autocommit=True) as flight:
+        assert "'column_name': 'id'" in str(flight.adbc_get_objects().read_all().to_pylist())
+        assert flight.adbc_get_table_schema("orders").names == ["id"]
+    assert json.loads(get_text("sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == ["orders"]
+
+
+def a_statement_says_for_whom_it_waits():
+    holder = take_cores(sleeping(2))["jobId"]
+    waiter = submit("SELECT 1")
+    job = waiter["jobId"]
+    assert until_waits(waiter)["jobIds"] == [holder]
+    assert f"core, in use by {holder}" in admin("statements", "show", job)
+    assert f"the cores are in use by {holder}" in get_text(f"statements/{job}")
+    assert "and 1 for a core" in get_text("")
+    assert 'libra_pool_waiting_for_core{pool="default"} 1' in get_text("metrics")
+    call("POST", f"statements/{holder}/cancel")
+    assert rows_of(waiter) == [[1]] and current(waiter)["usage"]["coreWaitSeconds"] > 0
+
+
+def the_profile_adds_up_the_waits_of_all_stages():
+    submit(sleeping(1), "low-priority")
+    until_tasks(1)
+    take_cores(sleeping(200, ms=2_000))
+    sql = "range(0, 1, 1, 1)"
+    for _ in range(4):
+        sql = f"(SELECT max(id) AS id FROM (SELECT /*+ REPARTITION(2, id) */ id FROM {sql}) GROUP BY id)"
+    rows_of(waiter := submit(sql))
+    profile = call("GET", f"statements/{waiter['jobId']}/profile")
+    longest = max(it["waitMs"] for it in profile["stages"])
+    assert 2 * longest < profile["timeMs"] and "no free core" in profile["slowestStep"], profile
+
+
+def a_long_interactive_statement_gives_the_reserve_back():
+    submit(sleeping(10_000, ms=500), "interactive")
+    time.sleep(11)
+    until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
+
+
+def a_barrier_stage_that_needs_the_reserve_fails():
+    spark = session("low-priority")
+
+    def barrier(tasks):
+        return spark.range(0, tasks, 1, tasks).mapInArrow(lambda batches: batches, "id LONG", barrier=True).collect()
+
+    assert len(barrier(2)) == 2
+    try:
+        barrier(3)
+    except Exception as error:
+        assert "needs 3 cores at once, but pool low-priority can use only 2" in str(error), error
+    else:
+        raise AssertionError("a barrier stage has taken the reserve")
+
+
+def preemption_spares_what_is_not_safe():
+    assert "after 0.5 s" in admin("pools", "set", "high-priority", "--preempt-after-seconds", "0.5")
+    spared = {
+        "code of a user": sleeping(2),
+        "Sort": f"{sleeping(2)} SORT BY nothing",
+        "Generate": f"SELECT explode(array(nothing, '')) FROM ({sleeping(2)})",
+        "BroadcastNestedLoopJoin": f"SELECT /*+ BROADCAST(b) */ * FROM ({sleeping(2)}) a JOIN VALUES (5), (6) b(id) ON a.id < b.id",
+        "a write": f"INSERT INTO orders SELECT length(nothing) FROM ({sleeping(2)})",
+    }
+    for why, sql in spared.items():
+        take_cores(sql)
+        until_waits(submit("SELECT 1", "high-priority"), why)
+        cancel_all()
+        run("SET spark.libra.repeatQueriesWithCode = true")
+
+
+def a_task_is_preempted_at_most_three_times():
+    victim = take_cores(sleeping(2))
+    # Each task is killed three times.
+    for kills in range(1, 7):
+        assert run("SELECT 1", "high-priority") == [[1]]
+        until("the usage has the kill", lambda: current(victim).get("usage", {}).get("preemptedTasks") == kills)
+        until_tasks(2)
+    until_waits(submit("SELECT 1", "high-priority"), "started again 3 times")
+    usage = current(victim)["usage"]
+    assert usage["failedTasks"] == usage["tasks"] == 0 < usage["preemptedCoreSeconds"], usage
+    assert "after" not in admin("pools", "set", "high-priority", "--preempt-after-seconds", "never")
+
+
+def doctor_says_that_reserves_shrink():
+    assert "shrink" not in admin("doctor")
+    set_pool("high-priority", reservedSlots=9, reservedCores=2)
+    said = admin("doctor")
+    assert "half of its 3 cores, so they shrink from 3 to 1" in said and "5 of 9 for high-priority" in said, said
+
+
+for case in [
+    an_interactive_query_has_a_slot_and_a_core,
+    commands_need_no_core,
+    a_statement_says_for_whom_it_waits,
+    the_profile_adds_up_the_waits_of_all_stages,
+    a_long_interactive_statement_gives_the_reserve_back,
+    a_barrier_stage_that_needs_the_reserve_fails,
+    preemption_spares_what_is_not_safe,
+    a_task_is_preempted_at_most_three_times,
+    doctor_says_that_reserves_shrink,
+]:
+    print(case.__name__, file=sys.stderr)
+    case()
+    cancel_all()

@@ -1,0 +1,89 @@
+"""Measures for `libra-bench reserves`: `reserves.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
+
+import itertools
+import json
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
+from pool_client import active, cancel_all, run, session, set_pool, until, until_tasks
+
+TPCH = Path(sys.argv[1])
+LOW = "low-priority"
+TASK_SECONDS, LONG_STATEMENTS, SHORT_QUERIES = 40, 30, 200
+SHORT = ["SELECT 1", "SELECT count(*) FROM range(1000)", "SELECT id % 10, count(*) FROM range(1000) GROUP BY 1 ORDER BY 1"]
+RANGES = ["SELECT COUNT(*) FROM range(1000000000)", "SELECT COUNT(*) FROM range(100000000)", "SELECT AVG(id) FROM range(1000000)"]
+# Each has a number of rows that takes a task some seconds.
+LONG = {
+    "SELECT max(length(sha2(string(id), 256))) FROM %s": 1_000_000,
+    "SELECT * FROM (SELECT xxhash64(id) AS id FROM %s SORT BY string(id)) WHERE monotonically_increasing_id() < 0": 1_000_000,
+    "INSERT INTO written SELECT length(sha2(string(id), 512)) FROM %s": 1_000_000,
+    "SELECT max(in_python(id)) FROM %s": 20_000,
+}
+spark = session(LOW)
+
+
+def seconds(work):
+    began = time.perf_counter()
+    work()
+    return time.perf_counter() - began
+
+
+def measure(name, side, sql, pool):
+    print(json.dumps({"measure": name, "side": side, "ms": 1000 * seconds(lambda: run(sql, pool))}))
+
+
+def short_queries(side, count):
+    for sql in itertools.islice(itertools.cycle(SHORT), count):
+        measure("short queries", side, sql, "interactive")
+
+
+def set_reserve(size):
+    set_pool("interactive", reservedSlots=size, reservedCores=size)
+    # The next statement brings the pools to Spark.
+    run("SELECT 1")
+
+
+def run_long(text, rows, tasks):
+    spark.sql(text % f"range(0, {rows * tasks}, 1, {tasks})").collect()
+
+
+def rows_for_long_tasks(text, rows):
+    run_long(text, rows // 10, 2)
+    return int(rows * TASK_SECONDS / seconds(lambda: run_long(text, rows, 2)))
+
+
+def under_load(kinds, cores, side, count):
+    """The first kind has the cores at first."""
+    with ThreadPoolExecutor(LONG_STATEMENTS) as threads:
+        for number, kind in zip(range(LONG_STATEMENTS), itertools.cycle(kinds)):
+            threads.submit(run_long, *kind, cores)
+            if number == 0:
+                until_tasks(cores)
+        until("all long statements are there", lambda: len(active("queued") + active("running")) >= LONG_STATEMENTS)
+        short_queries(side, count)
+        spark.interruptAll()
+        cancel_all()
+
+
+for table in TPCH.glob("*.parquet"):
+    run(f"CREATE TABLE {table.stem} USING parquet LOCATION '{table}'")
+queries = [("TPC-H", (TPCH / f"q{number}.sql").read_text()) for number in range(1, 23)]
+for turn, (name, sql) in enumerate(queries + [("counts of range", it) for it in RANGES * 2]):
+    run(sql, LOW)
+    for reserve in sorted([0, 1], reverse=turn % 2 == 0):
+        set_reserve(reserve)
+        measure(name, "with reserves" if reserve else "without reserves", sql, LOW)
+
+set_reserve(1)
+run("CREATE TABLE written (n INT) USING parquet")
+spark.udf.register("in_python", lambda id: id + sum(range(5_000)), "bigint")
+kinds = [(text, rows_for_long_tasks(text, rows)) for text, rows in LONG.items()]
+short_queries("warm-up", 60)
+for first in range(len(kinds)):
+    short_queries("idle", SHORT_QUERIES // len(kinds))
+    under_load(kinds[first:] + kinds[:first], 2, "with reserves", SHORT_QUERIES // len(kinds))
+set_reserve(0)
+under_load(kinds, 3, "without reserves", 1)
