@@ -51,13 +51,15 @@ pub(crate) async fn all_statements(api: &Api) -> Result<Vec<Statement>> {
     }
 }
 
-/// Checks that a coordinator shows exactly these statements.
+/// Checks that a coordinator shows exactly these statements. Their usage may differ: Spark reports the last tasks of a
+/// statement shortly after its end.
 ///
 /// # Errors
 /// If it does not answer, or shows others.
 pub(crate) async fn check_same_statements(api: &Api, finals: &[Statement]) -> Result<()> {
     let shown = all_statements(api).await?;
-    let differs = shown.iter().zip(finals).find(|(one, other)| one != other);
+    let without_usage = |it: &Statement| Statement { usage: None, ..it.clone() };
+    let differs = shown.iter().zip(finals).find(|(one, other)| without_usage(one) != without_usage(other));
     ensure!(
         shown.len() == finals.len() && differs.is_none(),
         "{} shows {} statements, not {}; the first that differs: {differs:?}",
@@ -103,13 +105,17 @@ pub(crate) async fn check_all_slots(
     slots: usize,
     dialect: Dialect,
 ) -> Result<()> {
+    // Only the pool with the reserve can take all slots.
+    let pools = api.pools().await?.pools;
+    let with_reserve = pools.iter().find(|it| it.reserved_slots > 0);
+    let pool = with_reserve.map_or("default", |it| &it.name);
     let mut jobs = BTreeSet::new();
     for _ in 0..slots {
         let submit = Submit::sql(match dialect {
             Dialect::Stub => format!("/* stub: hang */ SELECT {}", Marker::new()),
             Dialect::Spark => Marker::new().sleeping(60_000),
         });
-        jobs.insert(api.submit(session, &submit).await?.job_id);
+        jobs.insert(api.submit(session, &submit.pool(pool)).await?.job_id);
     }
     let all_run = until(
         "as many statements to run as there are slots",

@@ -89,9 +89,12 @@ def the_profile_adds_up_the_waits_of_all_stages():
     assert 2 * longest < profile["timeMs"] and "no free core" in profile["slowestStep"], profile
 
 
-def a_long_interactive_statement_gives_the_reserve_back():
-    submit(sleeping(10_000, ms=500), "interactive")
-    time.sleep(11)
+def a_long_interactive_statement_goes_on_but_gives_the_reserve_back():
+    holder = take_cores(sleeping(2))
+    long = submit(sleeping(10_000, ms=500), "interactive")
+    until("it has run for 13 s on the reserve", lambda: current(long).get("usage", {}).get("tasks", 0) >= 26)
+    assert run("SELECT 1", "interactive") == [[1]]
+    call("POST", f"statements/{holder['jobId']}/cancel")
     until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
 
 
@@ -112,8 +115,10 @@ def a_barrier_stage_that_needs_the_reserve_fails():
 
 def preemption_spares_what_is_not_safe():
     assert "after 0.5 s" in admin("pools", "set", "high-priority", "--preempt-after-seconds", "0.5")
+    run(f"CACHE LAZY TABLE cached AS {sleeping(2, ms=3_000_000)}")
     spared = {
         "code of a user": sleeping(2),
+        "InMemoryTableScan": "SELECT max(nothing) FROM cached",
         "Sort": f"{sleeping(2)} SORT BY nothing",
         "Generate": f"SELECT explode(array(nothing, '')) FROM ({sleeping(2)})",
         "BroadcastNestedLoopJoin": f"SELECT /*+ BROADCAST(b) */ * FROM ({sleeping(2)}) a JOIN VALUES (5), (6) b(id) ON a.id < b.id",
@@ -144,6 +149,9 @@ def doctor_says_that_reserves_shrink():
     set_pool("high-priority", reservedSlots=9, reservedCores=2)
     said = admin("doctor")
     assert "half of its 3 cores, so they shrink from 3 to 1" in said and "5 of 9 for high-priority" in said, said
+    for pool in ["high-priority", "interactive"]:
+        set_pool(pool, reservedCores=0)
+    assert "no pool has reserved cores" in admin("doctor")
 
 
 for case in [
@@ -151,7 +159,7 @@ for case in [
     commands_need_no_core,
     a_statement_says_for_whom_it_waits,
     the_profile_adds_up_the_waits_of_all_stages,
-    a_long_interactive_statement_gives_the_reserve_back,
+    a_long_interactive_statement_goes_on_but_gives_the_reserve_back,
     a_barrier_stage_that_needs_the_reserve_fails,
     preemption_spares_what_is_not_safe,
     a_task_is_preempted_at_most_three_times,

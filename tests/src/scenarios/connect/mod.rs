@@ -89,7 +89,8 @@ impl Scenario for Connect {
             .start()
             .await?;
         let cluster = Cluster::on(&spark.endpoint())
-            .set("libra.scheduler.slots", SLOTS)
+            // One more is reserved for `interactive`.
+            .set("libra.scheduler.slots", SLOTS + 1)
             // Patient timings, because Spark and the notebooks share the processors.
             .profile(Profile::Patient);
         let mut run = Run {

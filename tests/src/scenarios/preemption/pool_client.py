@@ -73,9 +73,8 @@ def cancel_all():
 
 def session(pool):
     """A session of PySpark."""
-    spark = SparkSession.builder.remote(f"sc://127.0.0.1:{os.environ['CONNECT_PORT']}/;user_id=of-{pool}").create()
-    spark.conf.set("spark.scheduler.pool", pool)
-    return spark
+    url = f"sc://127.0.0.1:{os.environ['CONNECT_PORT']}/;user_id=of-{pool};x-libra-pool={pool}"
+    return SparkSession.builder.remote(url).create()
 
 
 def ask_spark(path):

@@ -43,7 +43,7 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
         spark.conf(stream_time, "1s").start()
     };
     let (mut used, mut other) = try_join(spark(), spark()).await?;
-    let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 4);
+    let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 5);
     let node = node.start().await?;
 
     let mut command = pyspark()?;

@@ -60,7 +60,8 @@ fn max_concurrent(statements: &[Statement]) -> Result<i64> {
 async fn check_64_statements(slots: u64) -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.endpoint)
-        .set("libra.scheduler.slots", slots)
+        // One slot is reserved for `interactive`.
+        .set("libra.scheduler.slots", slots + 1)
         .start()
         .await?;
     let api = &libra.api;

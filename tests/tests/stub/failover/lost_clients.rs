@@ -107,7 +107,9 @@ impl Client {
 async fn until_all_slots_free(api: &Api) -> Result<()> {
     let mut jobs = Vec::new();
     for _ in 0..SLOTS {
-        let submitted = api.submit("default", &sql("delay_ms=600000")).await?;
+        // No other pool can take the reserved slot.
+        let submit = sql("delay_ms=600000").pool("interactive");
+        let submitted = api.submit("default", &submit).await?;
         jobs.push(submitted.job_id);
     }
     until("all slots to be free", FREE_SLOT_TIMEOUT, || async {

@@ -35,7 +35,7 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Report> {
     let mut report = Report::begin("partitions")?;
     let metastore = Metastore::start().await?;
-    let spark = || metastore.spark(SparkServer::builder().cores(2));
+    let spark = || metastore.spark(SparkServer::builder());
     let plain = spark().without_plugin().start().await?;
     let with_plugin = spark().start().await?;
     let no_lists = spark().without_plugin().conf(KEPT_LISTS, "0");

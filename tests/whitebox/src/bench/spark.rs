@@ -41,7 +41,7 @@ throughput where a statement takes t and Libra adds a; with a = 10 ms that is 0.
 t = 323 ms on. With SELECT 1 at t = 18 ms, 10 ms make it 0.64, and 0.97 would ask for 0.6 ms: the two
 goals exclude each other there. Throughput of SELECT 1 is measured and printed too, without a goal,
 with the processor time that Libra takes per statement: with more clients than cores that, not
-latency, is what lowers the ratio. Libra has as many slots as there are clients at most.
+latency, is what lowers the ratio. Libra has a slot for each client, and the reserved one.
 
 A result is read while Spark sends it. Three results that cost Spark differently are held to the goal:
 the guide's large_table, the newest first; the same as it stands (a table of the same columns is made,
@@ -98,7 +98,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         None => {
             let slots = options.clients.iter().copied().max().unwrap_or(1);
             let libra = Libra::on(&options.remote)
-                .set("libra.scheduler.slots", slots.max(1))
+                .set("libra.scheduler.slots", slots + 1)
                 .set("libra.results.max-rows", max_rows(options.megabytes).max(1))
                 .start()
                 .await?;

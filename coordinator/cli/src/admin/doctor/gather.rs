@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_proto::admin::{
     ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse,
-    ListLocksRequest, ListPromisesRequest, Node,
+    ListLocksRequest, ListPromisesRequest, Node, Promise,
 };
 use tokio::time::timeout;
 use tonic::Request;
@@ -57,11 +57,18 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
         }
     });
     let nodes = join_all(reply).await;
-    // These calls fail on an older node, and without a quorum. Other checks name both.
     let (request, mut locks) = (ListPromisesRequest {}, Vec::new());
-    let promises = call!(client, ACTION, list_promises(request))
-        .unwrap_or_default()
-        .promises;
+    let promises = match call!(client, ACTION, list_promises(request)) {
+        Ok(response) => response.promises,
+        Err(error) => vec![Promise {
+            server: "any server".to_owned(),
+            promise: "All promises about tables and cores".to_owned(),
+            reason: error.to_string(),
+            cure: "libra admin endpoints promises".to_owned(),
+            ..Promise::default()
+        }],
+    };
+    // This call fails on an older node, and without a quorum. Other checks name both.
     if cluster.leader != 0 {
         let request = ListLocksRequest {};
         locks = call!(client, ACTION, list_locks(request))

@@ -82,7 +82,7 @@ pub async fn run(options: &Options) -> Result<Report> {
             own.insert(builder.start().await?).endpoint()
         }
     };
-    let slots = options.clients.max(10);
+    let slots = (options.clients + 1).max(10);
     let cluster = Cluster::on(&remote).nodes(options.nodes);
     let cluster = cluster.set("libra.scheduler.slots", slots).start().await?;
     let leader = cluster.leader().await?;

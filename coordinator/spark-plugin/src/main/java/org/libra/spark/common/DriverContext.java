@@ -36,9 +36,6 @@ public final class DriverContext {
   /** Spark's local property with the id of the streaming query that a thread works for. */
   public static final String STREAM_ID_PROPERTY = "sql.streaming.queryId";
 
-  /** The session setting that allows Libra to rerun user code, such as UDFs. */
-  public static final String REPEAT_CODE_KEY = "spark.libra.repeatQueriesWithCode";
-
   private static volatile SparkContext last;
 
   private DriverContext() {}

@@ -18,8 +18,8 @@ import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.SetCommand;
-import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.UserCode;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
@@ -54,7 +54,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   private static final String NOT_REPEATED =
       "The Spark server was lost while the query ran. The query contains code that may have had"
           + " effects, so it does not run again by itself. To allow that, set "
-          + DriverContext.REPEAT_CODE_KEY
+          + UserCode.REPEAT_KEY
           + " to true in the session.";
 
   private final SparkSession session;
@@ -80,7 +80,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     if (Caller.current().retriedAfterServerLoss()
         && needs.runsCode()
         && !CallStack.isInDeltaOrIceberg()
-        && !Boolean.parseBoolean(session.conf().get(DriverContext.REPEAT_CODE_KEY, "false"))) {
+        && !UserCode.mayRepeat(session)) {
       throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
     }
     return plan;

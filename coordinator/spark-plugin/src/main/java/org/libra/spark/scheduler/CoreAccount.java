@@ -37,6 +37,8 @@ final class CoreAccount {
    */
   int youngTasks;
 
+  int youngWaitingTasks;
+
   /** The pool's fair share: how many cores it would get if all cores were reassigned now. */
   int share;
 
@@ -107,7 +109,8 @@ final class CoreAccount {
 
   /** Returns how many cores are kept free for this pool. */
   int kept() {
-    return Math.max(unusedReserve(0, false), held - runningTasks);
+    int claimed = Math.max(0, held - runningTasks);
+    return claimed + unusedReserve(claimed, waitingTasks == youngWaitingTasks);
   }
 
   /** Returns how many reserved cores would remain unused if {@code tasks} more tasks started. */
@@ -124,10 +127,15 @@ final class CoreAccount {
    */
   boolean mayStart(int tasks, boolean areYoung, int freeCores, List<CoreAccount> pools) {
     int needed = tasks;
-    int ownReserve = unusedReserve(tasks, areYoung);
-    if (!areYoung || unusedReserve(0, false) < tasks) {
+    // An older statement goes on with the reserve if its pool gets no other core. Otherwise a query
+    // of 11 s would wait for the long tasks of other pools.
+    boolean takesReserve =
+        areYoung
+            ? tasks <= unusedReserve(0, false)
+            : youngWaitingTasks == 0 && runningTasks + tasks <= reserve;
+    if (!takesReserve) {
       boolean isHeld = runningTasks + tasks <= held;
-      needed += ownReserve;
+      needed += unusedReserve(tasks, areYoung);
       for (CoreAccount other : pools) {
         needed += other == this ? 0 : isHeld ? other.unusedReserve(0, false) : other.kept();
       }

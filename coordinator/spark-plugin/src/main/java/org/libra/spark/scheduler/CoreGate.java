@@ -113,14 +113,20 @@ final class CoreGate {
 
   private List<TaskSetManager> countTasks() {
     runningTasks = 0;
-    accounts.forEach(it -> it.runningTasks = it.waitingTasks = it.youngTasks = 0);
+    accounts.forEach(
+        it -> it.runningTasks = it.waitingTasks = it.youngTasks = it.youngWaitingTasks = 0);
     List<TaskSetManager> stages = Stages.below(root);
     for (TaskSetManager stage : stages) {
       runningTasks += stage.runningTasks();
       if (stage.parent() instanceof GatedPool pool) {
         pool.account.runningTasks += stage.runningTasks();
-        pool.account.waitingTasks += Stages.waitingTasks(stage);
-        pool.account.youngTasks += Stages.isYoung(stage) ? stage.runningTasks() : 0;
+        // A barrier stage cannot use a part of its cores. Two that held a part would deadlock.
+        int waiting = stage.isBarrier() ? 0 : Stages.waitingTasks(stage);
+        pool.account.waitingTasks += waiting;
+        if (Stages.isYoung(stage)) {
+          pool.account.youngTasks += stage.runningTasks();
+          pool.account.youngWaitingTasks += waiting;
+        }
       }
     }
     return stages;

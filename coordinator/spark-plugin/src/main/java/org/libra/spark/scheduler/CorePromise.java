@@ -3,6 +3,7 @@ package org.libra.spark.scheduler;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.HealthTracker;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.libra.spark.compat.HiddenTasks;
 import org.libra.spark.protocol.PromiseReport;
@@ -18,7 +19,16 @@ final class CorePromise {
    * Returns one report per problem, or a single report that there is none. {@code
    * configuredReserves} is the sum of all pools' {@code reservedCores} settings.
    */
-  static List<PromiseReport> check(SparkContext context, CoreGate gate, int configuredReserves) {
+  static List<PromiseReport> check(
+      SparkContext context, CoreGate gate, int configuredReserves, boolean preempts) {
+    if (configuredReserves == 0 && !preempts) {
+      return List.of(
+          report(
+              "limited",
+              "no pool has reserved cores, so it holds only while all tasks are short",
+              "give Spark one more task slot, then: libra admin pools set interactive"
+                  + " --reserved-slots 1 --reserved-cores 1"));
+    }
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return List.of(
           report(
@@ -57,6 +67,33 @@ final class CorePromise {
               "a reserved core shares its memory with other tasks. While large sorts hold all of"
                   + " it, a query that groups, joins or sorts can wait",
               "nothing, if that is rare; otherwise use executors with spark.executor.cores=1"));
+    }
+    if (reserved > 0
+        && HealthTracker.isExcludeOnFailureEnabled(context.conf())
+        && !context.conf().getBoolean("spark.excludeOnFailure.killExcludedExecutors", false)) {
+      reports.add(
+          report(
+              "limited",
+              "the cores of an executor that Spark has excluded count as free",
+              "let Spark replace it, with spark.excludeOnFailure.killExcludedExecutors=true"));
+    }
+    if (context.conf().getBoolean("spark.dynamicAllocation.enabled", false)
+        && context.conf().getInt("spark.dynamicAllocation.minExecutors", 0) == 0) {
+      reports.add(
+          report(
+              "limited",
+              "an idle Spark gives up all executors, and the reserved cores with them",
+              "set spark.dynamicAllocation.minExecutors"));
+    }
+    if (preempts
+        && FindPreemptibleStages.reaperEndsExecutors(context)
+        && context.conf().getTimeAsMs("spark.task.reaper.killTimeout") < 60_000) {
+      reports.add(
+          report(
+              "limited",
+              "a preempted task first ends its batch of rows. With very large rows, the task reaper"
+                  + " can end the executor before that",
+              "if you have such rows, set spark.task.reaper.killTimeout=60s"));
     }
     return reports.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : reports;
   }

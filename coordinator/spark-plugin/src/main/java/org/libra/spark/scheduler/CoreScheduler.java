@@ -5,7 +5,6 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.ThreadFactory;
@@ -13,6 +12,7 @@ import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskSetManager;
+import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import org.libra.spark.protocol.OperationsReport.CoreWait;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.PromiseReport;
@@ -36,7 +36,6 @@ public final class CoreScheduler {
 
   private static final ThreadFactory THREADS =
       new ThreadFactoryBuilder().setNameFormat("libra-scheduler-%d").setDaemon(true).build();
-  private static final ExecutorService KILLS = Executors.newCachedThreadPool(THREADS);
 
   private static CoreScheduler current;
   private static volatile boolean hasReserves = true;
@@ -84,19 +83,30 @@ public final class CoreScheduler {
   }
 
   /**
-   * Reports whether core reservation and preemption work on this server. Returns an empty list if
-   * no pool uses either feature.
+   * Reports whether core reservation and preemption work on this server. Returns an empty list for
+   * a single-session server.
    */
   public List<PromiseReport> promiseReports() {
     synchronized (context.taskScheduler()) {
-      int reserved = hasReserves ? pools.stream().mapToInt(it -> it.reservedCores()).sum() : 0;
+      int reserved = pools.stream().mapToInt(it -> it.reservedCores()).sum();
       boolean preempts = pools.stream().anyMatch(it -> it.preemptAfterMs() != null);
-      return reserved > 0 || preempts ? CorePromise.check(context, gate, reserved) : List.of();
+      return hasReserves ? CorePromise.check(context, gate, reserved, preempts) : List.of();
     }
   }
 
   private int cores() {
-    return context.maxNumConcurrentTasks(context.resourceProfileManager().defaultResourceProfile());
+    int cores =
+        context.maxNumConcurrentTasks(context.resourceProfileManager().defaultResourceProfile());
+    if (context.schedulerBackend() instanceof CoarseGrainedSchedulerBackend backend) {
+      // Spark leaves out executors that are being decommissioned, but their tasks still run.
+      cores +=
+          (int)
+              Stages.below(context.taskScheduler().rootPool()).stream()
+                  .flatMap(stage -> Stages.runningTasks(stage).stream())
+                  .filter(task -> !backend.isExecutorActive(task.executorId()))
+                  .count();
+    }
+    return cores;
   }
 
   private void check() {
@@ -109,7 +119,7 @@ public final class CoreScheduler {
       synchronized (context.taskScheduler()) {
         long now = System.nanoTime();
         gate.divide(cores());
-        preemption.chooseVictims(now).forEach(it -> KILLS.execute(() -> preemption.kill(it)));
+        preemption.chooseVictims(now).forEach(preemption::kill);
         List<TaskSetManager> stages = Stages.below(context.taskScheduler().rootPool());
         stages.forEach(this::abortIfItNeedsReserves);
         recordWaits(stages, Duration.ofNanos(now - lastCheck));

@@ -3,15 +3,19 @@ package org.libra.spark.scheduler;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.regex.Pattern;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.HigherOrderFunction;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.plans.physical.RoundRobinPartitioning;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.adaptive.AdaptiveSparkPlanExec;
+import org.apache.spark.sql.execution.columnar.InMemoryTableScanExec;
 import org.apache.spark.sql.execution.command.DataWritingCommandExec;
 import org.apache.spark.sql.execution.command.ExecutedCommandExec;
 import org.apache.spark.sql.execution.datasources.v2.BatchScanExec;
@@ -20,6 +24,7 @@ import org.apache.spark.sql.execution.datasources.v2.V2CommandExec;
 import org.apache.spark.sql.execution.exchange.ShuffleExchangeExec;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.UserCode;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 
@@ -35,7 +40,6 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   /** The physical operators that are known to be safe to preempt. */
   private static final Set<String> SAFE =
       Set.of(
-          "AdaptiveSparkPlanExec",
           "AQEShuffleReadExec",
           "BroadcastExchangeExec",
           "BroadcastQueryStageExec",
@@ -73,6 +77,10 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
           "ShuffledHashJoinExec",
           "BatchEvalPythonExec",
           "ArrowEvalPythonExec");
+
+  /** Matches the classes of functions whose time can grow much faster than their input. */
+  private static final Pattern SLOW_FUNCTIONS =
+      Pattern.compile("RLike|RegExp|Levenshtein|XPath|Sequence");
 
   private static final Map<String, Verdict> BY_OPERATION = BoundedMaps.withMaxSize(100_000);
 
@@ -116,8 +124,18 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   /** Returns why the operator is unsafe to preempt, or null if it is safe. */
   private String whyUnsafe(SparkPlan node) {
     if (node.expressions().exists(it -> it.exists(FindPreemptibleStages::isUserCode))
-        && !Boolean.parseBoolean(session.conf().get(DriverContext.REPEAT_CODE_KEY, "false"))) {
+        && !UserCode.mayRepeat(session)) {
       return "code of a user";
+    }
+    if (reaperEndsExecutors(session.sparkContext())
+        && node.expressions().exists(it -> it.exists(FindPreemptibleStages::canBeSlow))) {
+      return "a function that can be slow";
+    }
+    if (node instanceof AdaptiveSparkPlanExec adaptive) {
+      // This rule sees each stage later, except for a stage that fills a cache.
+      return adaptive.inputPlan().exists(it -> it instanceof InMemoryTableScanExec)
+          ? "InMemoryTableScan"
+          : null;
     }
     if (node instanceof ShuffleExchangeExec shuffle) {
       // A round-robin shuffle sorts its rows first, and a sort does not stop promptly when killed.
@@ -135,7 +153,14 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
     return isSafe ? null : name.replaceFirst("Exec$", "");
   }
 
-  private static Object isUserCode(Expression expression) {
+  /** Spark notices a kill only after a batch of some thousand rows, so each row must be quick. */
+  private static boolean canBeSlow(Expression expression) {
+    return expression instanceof HigherOrderFunction
+        || isUserCode(expression)
+        || SLOW_FUNCTIONS.matcher(expression.getClass().getSimpleName()).lookingAt();
+  }
+
+  private static boolean isUserCode(Expression expression) {
     return expression instanceof UserDefinedExpression
         || SparkClasses.USER_CODE_NODES.contains(expression.getClass().getSimpleName());
   }

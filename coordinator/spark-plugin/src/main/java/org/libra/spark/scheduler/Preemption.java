@@ -1,5 +1,6 @@
 package org.libra.spark.scheduler;
 
+import com.google.common.util.concurrent.ThreadFactoryBuilder;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -9,14 +10,19 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.regex.Pattern;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.TaskInfo;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.libra.spark.scheduler.CoreGate.GatedPool;
 import org.libra.spark.usage.TaskUsage;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Frees cores for a pool that has waited too long, by killing the newest tasks of pools that exceed
@@ -50,7 +56,12 @@ final class Preemption {
    */
   private static final Pattern SORTS =
       Pattern.compile(
-          "[.](spill|mergeSpills|getSortedIterator|destructAndCreateExternalSorter)[(]");
+          "[.](spill|closeAndWriteOutput|writePartitioned\\w+|getSortedIterator"
+              + "|destructAndCreateExternalSorter)[(]");
+
+  private static final ExecutorService THREADS =
+      Executors.newCachedThreadPool(
+          new ThreadFactoryBuilder().setNameFormat("libra-preemption-%d").setDaemon(true).build());
 
   /** A task chosen for preemption, with the {@link System#nanoTime} of that choice. */
   record Victim(TaskSetManager stage, TaskInfo task, long chosenAt) {}
@@ -155,9 +166,9 @@ final class Preemption {
     List<Victim> tasks = new ArrayList<>();
     for (GatedPool pool : gate.pools()) {
       for (TaskSetManager stage : Stages.below(pool)) {
-        for (Object id : CollectionConverters.asJava(stage.runningTasksSet())) {
-          if (!stopping.containsKey(id)) {
-            tasks.add(new Victim(stage, stage.taskInfos().apply(id), now));
+        for (TaskInfo task : Stages.runningTasks(stage)) {
+          if (!stopping.containsKey(task.taskId())) {
+            tasks.add(new Victim(stage, task, now));
           }
         }
       }
@@ -166,20 +177,33 @@ final class Preemption {
     return tasks;
   }
 
-  /** Kills a task. This can wait for an executor, so the caller must hold no lock. */
+  /**
+   * Kills a task in another thread, because this can wait for an executor. A task that may be
+   * sorting is not killed. Unless it ends soon, it then counts as a task that stops slowly.
+   */
   void kill(Victim victim) {
     long id = victim.task().taskId();
-    if (FindPreemptibleStages.reaperEndsExecutors(context) && isSorting(victim.task())) {
-      FindPreemptibleStages.spare(Stages.operationId(victim.stage()), "a task that spills to disk");
-      stopping.remove(id);
-    } else if (stopping.containsKey(id)) {
-      context.killTaskAttempt(id, true, TaskUsage.PREEMPTION_KILL_REASON);
-    }
+    THREADS.execute(
+        () -> {
+          boolean isRisky =
+              FindPreemptibleStages.reaperEndsExecutors(context) && maybeSorts(victim.task());
+          if (!isRisky && stopping.containsKey(id)) {
+            context.killTaskAttempt(id, true, TaskUsage.PREEMPTION_KILL_REASON);
+          }
+        });
   }
 
-  private boolean isSorting(TaskInfo task) {
-    return context
-        .getTaskThreadDump(task.taskId(), task.executorId())
-        .exists(thread -> SORTS.matcher(thread.stackTrace().toString()).find());
+  private boolean maybeSorts(TaskInfo task) {
+    Callable<Boolean> sorts =
+        () ->
+            context
+                .getTaskThreadDump(task.taskId(), task.executorId())
+                .exists(thread -> SORTS.matcher(thread.stackTrace().toString()).find());
+    try {
+      // Spark holds the scheduler's lock until the executor answers. The timeout interrupts that.
+      return THREADS.invokeAny(List.of(sorts), STOPS_WITHIN.toMillis(), TimeUnit.MILLISECONDS);
+    } catch (ExecutionException | InterruptedException | TimeoutException noAnswer) {
+      return true;
+    }
   }
 }

@@ -6,8 +6,10 @@ import java.util.Properties;
 import java.util.stream.Stream;
 import org.apache.spark.resource.ResourceProfile;
 import org.apache.spark.scheduler.Schedulable;
+import org.apache.spark.scheduler.TaskInfo;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.libra.spark.common.DriverContext;
+import scala.jdk.javaapi.CollectionConverters;
 
 /** Reads the stages in Spark's scheduler. The caller must hold the scheduler's lock. */
 final class Stages {
@@ -42,6 +44,12 @@ final class Stages {
 
   static String operationId(TaskSetManager stage) {
     return property(stage, DriverContext.JOB_GROUP_PROPERTY);
+  }
+
+  static List<TaskInfo> runningTasks(TaskSetManager stage) {
+    return CollectionConverters.asJava(stage.runningTasksSet()).stream()
+        .map(stage.taskInfos()::apply)
+        .toList();
   }
 
   static int waitingTasks(TaskSetManager stage) {
