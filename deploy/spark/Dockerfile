@@ -5,7 +5,7 @@
 #
 # What follows the image's name goes to spark-submit, `spark-internal` last:
 #
-#   docker run whereq/libra-spark:4.3.0 --master 'local[4]' --driver-memory 4g spark-internal
+#   docker run whereq/libra-spark:4.3.0 --driver-memory 4g spark-internal
 #
 # Without --master it runs in local mode, where nothing can end a task that ignores a cancellation
 # (deploy/docs/runaways.md).

@@ -58,8 +58,14 @@ pub(crate) async fn all_statements(api: &Api) -> Result<Vec<Statement>> {
 /// If it does not answer, or shows others.
 pub(crate) async fn check_same_statements(api: &Api, finals: &[Statement]) -> Result<()> {
     let shown = all_statements(api).await?;
-    let without_usage = |it: &Statement| Statement { usage: None, ..it.clone() };
-    let differs = shown.iter().zip(finals).find(|(one, other)| without_usage(one) != without_usage(other));
+    let without_usage = |it: &Statement| Statement {
+        usage: None,
+        ..it.clone()
+    };
+    let differs = shown
+        .iter()
+        .zip(finals)
+        .find(|(one, other)| without_usage(one) != without_usage(other));
     ensure!(
         shown.len() == finals.len() && differs.is_none(),
         "{} shows {} statements, not {}; the first that differs: {differs:?}",

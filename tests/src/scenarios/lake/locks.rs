@@ -171,6 +171,7 @@ async fn the_owner_dies(
 /// Replaces three coordinators and then two servers, one by one, while a user writes.
 pub(super) async fn upgrade(site: &mut Site, report: &mut Report) -> Result<()> {
     const SWITCH: &str = "settings set table-locks registry";
+    const RESERVE: &str = "pools set interactive --reserved-slots 1 --reserved-cores 1";
     let [ann, ben] = &site.users().await?;
     let table = &ann.create("kept", "parquet").await?;
     let (written, is_done) = (Cell::new(0), Cell::new(false));
@@ -191,6 +192,10 @@ pub(super) async fn upgrade(site: &mut Site, report: &mut Report) -> Result<()> 
     };
     let replace = async {
         for id in site.cluster.ids() {
+            if id > 1 {
+                let refused = site.admin(RESERVE).await?;
+                ensure!(refused.err.contains("until all nodes run"), "{refused:?}");
+            }
             site.cluster.terminate(id).await?;
             site.cluster.restart(id).await?;
             let before = written.get();
@@ -208,6 +213,9 @@ pub(super) async fn upgrade(site: &mut Site, report: &mut Report) -> Result<()> 
     let old = replace_server(site, 0).await?;
     let refused = site.admin(SWITCH).await?;
     ensure!(refused.err.contains("has an older plug-in"), "{refused:?}");
+    let doctor = site.admin("doctor").await?;
+    ensure!(doctor.out.contains(RESERVE), "{doctor:?}");
+    site.admin(RESERVE).await?.expect(0)?;
     let [new, ben] = &site.users().await?;
     let race = async |first: &User, second: &User, table: &str| {
         first.create(table, "parquet").await?;

@@ -111,7 +111,8 @@ pub async fn run(options: &Options) -> Result<Report> {
 
 /// Starts a node and restores a history of `statements` statements from a generated backup.
 async fn with_history(stub: &StubProcess, options: &Options, statements: u64) -> Result<Libra> {
-    let libra = Libra::on(stub.connection_string()).set("libra.scheduler.slots", options.clients + 1);
+    let libra =
+        Libra::on(stub.connection_string()).set("libra.scheduler.slots", options.clients + 1);
     let mut libra = libra.start().await?;
     let address = format!("http://127.0.0.1:{}", libra.grpc());
     let channel = Endpoint::from_shared(address)?.connect().await?;

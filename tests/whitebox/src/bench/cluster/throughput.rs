@@ -74,7 +74,10 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let (mut sides, mut processes) = (Vec::new(), Vec::new());
     for (binary, [one, three]) in builds {
         let single = Libra::on(stub.connection_string()).binary(Some(binary.clone()));
-        let single = single.set("libra.scheduler.slots", slots + 1).start().await?;
+        let single = single
+            .set("libra.scheduler.slots", slots + 1)
+            .start()
+            .await?;
         let cluster = three_nodes(&stub).set("libra.scheduler.slots", slots + 1);
         let cluster = cluster.binary(binary).start().await?;
         sides.extend([Side::single(one, &single)?, Side::of(three, &cluster)?]);
