@@ -208,7 +208,8 @@ async fn a_waiting_statement_says_what_it_waits_for() {
 async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
     let node = TestNode::shared().await;
     let client = &node.client;
-    let pool = "weight=5&minShare=1&maxRunning=&schedulingMode=FIFO&state=paused";
+    let pool = "weight=5&minShare=1&maxRunning=&schedulingMode=FIFO&state=paused\
+                &reservedSlots=&reservedCores=2&preemptAfterSeconds=0.5";
     for foreign in [
         ("sec-fetch-site", "cross-site"),
         ("origin", "http://evil.example"),
@@ -235,6 +236,7 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
     );
     let pools = client.get("/api/v1/pools").await.json;
     let expected = serde_json::json!({ "name": "default", "weight": 5, "minShare": 1, "schedulingMode": "FIFO",
+        "reservedSlots": 0, "reservedCores": 2, "preemptAfterSeconds": 0.5,
         "state": "paused", "queued": 0, "running": 0 });
     assert_eq!(pools["pools"][0], expected);
     let wrong = send(client, "/pools/default", &pool.replace("=5", "=x"), &[]).await;

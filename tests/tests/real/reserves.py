@@ -14,8 +14,8 @@ from pool_client import active, call, cancel_all, current, get_text, rows_of, ru
 from pool_client import set_pool, submit, until, until_tasks
 
 
-def sleeping(tasks, ms=3_600_000):
-    return f"SELECT id, reflect('java.lang.Thread', 'sleep', {ms}L) AS nothing FROM range(0, {tasks}, 1, {tasks})"
+def sleeping(tasks, ms=3_600_000, rows_per_task=1):
+    return f"SELECT id, reflect('java.lang.Thread', 'sleep', {ms}L) AS nothing FROM range(0, {tasks * rows_per_task}, 1, {tasks})"
 
 
 def admin(*words):
@@ -71,9 +71,10 @@ def a_statement_says_for_whom_it_waits():
     assert f"core, in use by {holder}" in admin("statements", "show", job)
     assert f"the cores are in use by {holder}" in get_text(f"statements/{job}")
     assert "and 1 for a core" in get_text("")
-    assert 'libra_pool_waiting_for_core{pool="default"} 1' in get_text("metrics")
+    assert 'libra_pool_waiting_for_core{pool="default"} 1' in get_text("actuator/prometheus")
     call("POST", f"statements/{holder}/cancel")
-    assert rows_of(waiter) == [[1]] and current(waiter)["usage"]["coreWaitSeconds"] > 0
+    assert rows_of(waiter) == [[1]]
+    until("the usage has the wait", lambda: current(waiter).get("usage", {}).get("coreWaitSeconds"))
 
 
 def the_profile_adds_up_the_waits_of_all_stages():
@@ -119,7 +120,8 @@ def preemption_spares_what_is_not_safe():
     spared = {
         "code of a user": sleeping(2),
         "InMemoryTableScan": "SELECT max(nothing) FROM cached",
-        "Sort": f"{sleeping(2)} SORT BY nothing",
+        # Spark does not sort a single row.
+        "Sort": f"{sleeping(2, rows_per_task=2)} SORT BY nothing",
         "Generate": f"SELECT explode(array(nothing, '')) FROM ({sleeping(2)})",
         "BroadcastNestedLoopJoin": f"SELECT /*+ BROADCAST(b) */ * FROM ({sleeping(2)}) a JOIN VALUES (5), (6) b(id) ON a.id < b.id",
         "a write": f"INSERT INTO orders SELECT length(nothing) FROM ({sleeping(2)})",

@@ -8,7 +8,7 @@ use futures::future::try_join;
 use libra_proto::types::LOCK_TIMEOUT;
 use tokio::time::timeout;
 
-use super::site::{Site, TIME_LIMIT, User, Write, publishes};
+use super::site::{Site, TIME_LIMIT, User, Write, admin, publishes};
 use crate::harness::{HeldRequest, Signal, State, Statement, sleep_for, until};
 use crate::report::Report;
 use crate::scene::succeeded;
@@ -193,7 +193,7 @@ pub(super) async fn upgrade(site: &mut Site, report: &mut Report) -> Result<()> 
     let replace = async {
         for id in site.cluster.ids() {
             if id > 1 {
-                let refused = site.admin(RESERVE).await?;
+                let refused = admin(site.cluster.node(1)?, RESERVE).await?;
                 ensure!(refused.err.contains("until all nodes run"), "{refused:?}");
             }
             site.cluster.terminate(id).await?;

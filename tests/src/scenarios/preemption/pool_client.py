@@ -11,7 +11,8 @@ TIME_LIMIT = 300
 
 
 def get_text(path):
-    with urllib.request.urlopen(f"{os.environ['REST']}/{path}") as response:
+    request = urllib.request.Request(f"{os.environ['REST']}/{path}", headers={"Accept": "text/html, */*"})
+    with urllib.request.urlopen(request) as response:
         return response.read().decode()
 
 

@@ -35,6 +35,8 @@ async fn an_answer_has_three_forms_and_is_shown_again_and_again() -> Result<()> 
         "MAXREAD",
         "OPENTO",
         "DEFAULTFOR",
+        "RESERVED",
+        "PREEMPTS",
     ];
     assert_eq!(words, titles);
     ensure!(lines.count() == 4, "{}", plain.out);
