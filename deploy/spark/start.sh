@@ -14,6 +14,7 @@ driver)
   ;;
 executor)
   options=()
+  defaults="${SPARK_CONF_DIR:-$SPARK_HOME/conf}/spark-defaults.conf"
   for name in "${!SPARK_JAVA_OPT_@}"; do
     options+=("${!name}")
   done
@@ -30,12 +31,13 @@ java)
 *)
   options=()
   if [[ ! " $* ${MASTER:+--master}" =~ --master|spark\.master|--properties-file ]] &&
-    ! grep -qs '^spark\.master' "${SPARK_CONF_DIR:-$SPARK_HOME/conf}/spark-defaults.conf"; then
+    ! grep -qs '^spark\.master' "$defaults"; then
     # Java knows the container's limit of processors, which nproc does not.
     cores="$(java -XshowSettings:system -version 2>&1 | sed -n 's/.*Effective CPU Count: //p')"
     cores="${cores:-$(nproc)}"
     # The extra task slot is the reserve of the pool `interactive` (deploy/docs/reserves.md).
-    options=(--master "local[$((cores + 1))]" --conf "spark.default.parallelism=$cores")
+    options=(--master "local[$((cores + 1))]")
+    grep -qs '^spark\.default\.parallelism' "$defaults" || options+=(--conf "spark.default.parallelism=$cores")
   fi
   # The catalog is not in spark-defaults.conf, because applications that Libra launches read that file too.
   exec "$SPARK_HOME/bin/spark-submit" --class org.apache.spark.sql.connect.service.SparkConnectServer \

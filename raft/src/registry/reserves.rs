@@ -40,17 +40,25 @@ impl Registry {
         )
     }
 
-    /// The number of slots that are kept free now, by pool.
+    /// The number of slots that are kept free now, by pool. A pool that runs less than its reserve always gets the rest.
+    /// What is kept in place of long statements comes after that, and leaves one slot to the pools without a reserve.
     pub(super) fn unused_reserves(&self, endpoint: &str) -> BTreeMap<&str, u32> {
-        let reserves = self.slot_reserves(endpoint).into_iter();
-        reserves
-            .map(|(pool, reserve)| {
-                (
-                    pool.name.as_str(),
-                    self.unused_reserve(endpoint, &pool.name, reserve),
-                )
-            })
-            .collect()
+        let reserves = self.slot_reserves(endpoint);
+        let found = self.index.endpoints.get(endpoint);
+        let taken = |pool: &PoolRecord| found.and_then(|it| it.pools.get(&pool.name)).map_or(0, |it| it.taken);
+        let with_reserves: u32 = reserves.iter().map(|(pool, _)| taken(pool)).sum();
+        let others = self.slots_taken(endpoint).saturating_sub(with_reserves);
+        let claimed: u32 = reserves.iter().map(|(pool, reserve)| taken(pool).max(*reserve)).sum();
+        let mut left = self.slots_of(endpoint).saturating_sub(claimed + others.max(1));
+        let mut kept = BTreeMap::new();
+        for (pool, reserve) in reserves {
+            let guaranteed = reserve.saturating_sub(taken(pool));
+            let wanted = self.unused_reserve(endpoint, &pool.name, reserve);
+            let more = wanted.saturating_sub(guaranteed).min(left);
+            left -= more;
+            kept.insert(pool.name.as_str(), guaranteed + more);
+        }
+        kept
     }
 
     /// Long statements do not use up the reserve. So that they cannot push other pools out, nothing is kept beyond twice
@@ -70,7 +78,7 @@ impl Registry {
             .take(reserve as usize);
         let unused = reserve - young.count() as u32;
         let slots = self.slots_of(endpoint);
-        let limit = (2 * reserve).min(slots.saturating_sub(1));
+        let limit = 2 * reserve;
         if unused == 0 || usage.taken + unused <= limit {
             return unused;
         }

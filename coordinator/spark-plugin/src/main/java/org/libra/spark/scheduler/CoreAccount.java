@@ -71,10 +71,7 @@ final class CoreAccount {
       boolean othersWait = waitingPools > (pool.waitingTasks > 0 ? 1 : 0);
       // Set a limit while other pools are waiting. Without it, a pool with long-running statements
       // could keep gaining cores through its reservation, and starve the others.
-      pool.reserveLimit =
-          othersWait
-              ? Math.max(pool.share, Math.min(2 * pool.reserve, cores - 1))
-              : Integer.MAX_VALUE;
+      pool.reserveLimit = othersWait ? Math.max(pool.share, 2 * pool.reserve) : Integer.MAX_VALUE;
     }
   }
 
@@ -126,18 +123,29 @@ final class CoreAccount {
    * @param pools all pools, including this one
    */
   boolean mayStart(int tasks, boolean areYoung, int freeCores, List<CoreAccount> pools) {
-    int needed = tasks;
     // An older statement goes on with the reserve if its pool gets no other core. Otherwise a query
     // of 11 s would wait for the long tasks of other pools.
     boolean takesReserve =
         areYoung
             ? tasks <= unusedReserve(0, false)
             : youngWaitingTasks == 0 && runningTasks + tasks <= reserve;
-    if (!takesReserve) {
-      boolean isHeld = runningTasks + tasks <= held;
-      needed += unusedReserve(tasks, areYoung);
-      for (CoreAccount other : pools) {
-        needed += other == this ? 0 : isHeld ? other.unusedReserve(0, false) : other.kept();
+    boolean isHeld = runningTasks + tasks <= held;
+    // Old statements of pools with reserves must not keep all other pools out.
+    boolean isLockedOut =
+        reserve == 0 && pools.stream().allMatch(it -> it.reserve > 0 || it.runningTasks == 0);
+    if (takesReserve && runningTasks + tasks <= reserve) {
+      return tasks <= freeCores;
+    }
+    int needed = tasks + (takesReserve ? 0 : unusedReserve(tasks, areYoung));
+    for (CoreAccount other : pools) {
+      if (other == this) {
+        continue;
+      }
+      if (takesReserve || isLockedOut) {
+        int claim = takesReserve || isHeld ? other.reserve : Math.max(other.reserve, other.held);
+        needed += Math.max(0, claim - other.runningTasks);
+      } else {
+        needed += isHeld ? other.unusedReserve(0, false) : other.kept();
       }
     }
     return needed <= freeCores;

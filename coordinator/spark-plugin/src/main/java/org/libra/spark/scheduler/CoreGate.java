@@ -2,10 +2,13 @@ package org.libra.spark.scheduler;
 
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
+import java.util.WeakHashMap;
 import org.apache.spark.scheduler.ExecutorLossReason;
 import org.apache.spark.scheduler.Pool;
 import org.apache.spark.scheduler.Schedulable;
@@ -29,6 +32,7 @@ final class CoreGate {
   private final Pool root;
   private final Map<String, GatedPool> pools = new TreeMap<>();
   private final Map<TaskSetManager, HiddenTasks> hidden = new HashMap<>();
+  private final Set<TaskSetManager> omitted = Collections.newSetFromMap(new WeakHashMap<>());
   private List<CoreAccount> accounts = List.of();
   private int cores;
   private int runningTasks;
@@ -186,7 +190,13 @@ final class CoreGate {
       for (TaskSetManager stage : CollectionConverters.asJava(stages)) {
         if (!Stages.usesSharedCores(stage)) {
           allowed.addOne(stage);
-        } else if (hasCoreFor(stage)) {
+        } else if (!hasCoreFor(stage)) {
+          omitted.add(stage);
+        } else {
+          if (omitted.remove(stage)) {
+            // Spark tells only the stages of a round about new executors.
+            stage.executorAdded();
+          }
           allowed.addOne(stage);
           if (account.kept() > 0
               && freeCores() <= keptCores()

@@ -80,7 +80,7 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
 
   /** Matches the classes of functions whose time can grow much faster than their input. */
   private static final Pattern SLOW_FUNCTIONS =
-      Pattern.compile("RLike|RegExp|Levenshtein|XPath|Sequence");
+      Pattern.compile("(Not|R)?Like|RegExp|StringSplit|StringToMap|Levenshtein|XPath|Sequence");
 
   private static final Map<String, Verdict> BY_OPERATION = BoundedMaps.withMaxSize(100_000);
 

@@ -54,7 +54,13 @@ final class Stages {
 
   static int waitingTasks(TaskSetManager stage) {
     int left = stage.numTasks() - stage.tasksSuccessful() - stage.runningTasks();
-    return stage.isZombie() ? 0 : Math.max(0, left);
+    // A finished task is neither running nor successful while Spark fetches its result.
+    for (int index = stage.numTasks() - 1; index >= 0 && left > 0 && !stage.isZombie(); index--) {
+      if (stage.copiesRunning()[index] == 0 && !stage.successful()[index]) {
+        return left;
+      }
+    }
+    return 0;
   }
 
   /** Returns whether the stage's statement started recently and has not been cancelled. */

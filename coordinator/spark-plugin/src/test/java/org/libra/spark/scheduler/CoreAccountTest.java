@@ -64,6 +64,25 @@ class CoreAccountTest {
   }
 
   @Test
+  void noPoolTakesTheReserveOfAnother() {
+    high.configuredReserve = 1;
+    high.runningTasks = 1;
+    low.runningTasks = 8;
+    assertFalse(mayStart(high, true, 10));
+    assertTrue(mayStart(interactive, true, 10));
+  }
+
+  @Test
+  void oldStatementsLeaveOneCoreToPoolsWithoutAReserve() {
+    high.configuredReserve = 2;
+    high.runningTasks = 2;
+    interactive.runningTasks = 1;
+    assertTrue(mayStart(low, false, 6));
+    low.runningTasks = 1;
+    assertFalse(mayStart(low, false, 6));
+  }
+
+  @Test
   void preemptionFreesEnoughCoresForAnOldStatement() {
     interactive.runningTasks = 1;
     interactive.waitingTasks = 100;
