@@ -45,11 +45,20 @@ impl Registry {
     pub(super) fn unused_reserves(&self, endpoint: &str) -> BTreeMap<&str, u32> {
         let reserves = self.slot_reserves(endpoint);
         let found = self.index.endpoints.get(endpoint);
-        let taken = |pool: &PoolRecord| found.and_then(|it| it.pools.get(&pool.name)).map_or(0, |it| it.taken);
+        let taken = |pool: &PoolRecord| {
+            found
+                .and_then(|it| it.pools.get(&pool.name))
+                .map_or(0, |it| it.taken)
+        };
         let with_reserves: u32 = reserves.iter().map(|(pool, _)| taken(pool)).sum();
         let others = self.slots_taken(endpoint).saturating_sub(with_reserves);
-        let claimed: u32 = reserves.iter().map(|(pool, reserve)| taken(pool).max(*reserve)).sum();
-        let mut left = self.slots_of(endpoint).saturating_sub(claimed + others.max(1));
+        let claimed: u32 = reserves
+            .iter()
+            .map(|(pool, reserve)| taken(pool).max(*reserve))
+            .sum();
+        let mut left = self
+            .slots_of(endpoint)
+            .saturating_sub(claimed + others.max(1));
         let mut kept = BTreeMap::new();
         for (pool, reserve) in reserves {
             let guaranteed = reserve.saturating_sub(taken(pool));

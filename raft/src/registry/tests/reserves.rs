@@ -119,14 +119,23 @@ fn a_reserve_never_locks_other_pools_out() {
 fn long_statements_take_neither_the_reserve_of_another_pool_nor_the_last_slot() {
     let with_two_reserves = || {
         let mut bench = bench(4);
-        let pool = Some(PoolRecord { reserved_slots: 1, ..pool("other", 0) });
-        bench.done(Kind::PutPool(PutPool { pool, ..PutPool::default() }));
+        let pool = Some(PoolRecord {
+            reserved_slots: 1,
+            ..pool("other", 0)
+        });
+        bench.done(Kind::PutPool(PutPool {
+            pool,
+            ..PutPool::default()
+        }));
         bench
     };
     let mut bench = with_two_reserves();
     submit_all(&mut bench, ["quick", "default", "default"]);
     bench.now += 10_000;
-    assert_eq!(submit_all(&mut bench, ["quick", "other"]), [Queued, Running]);
+    assert_eq!(
+        submit_all(&mut bench, ["quick", "other"]),
+        [Queued, Running]
+    );
 
     let mut bench = with_two_reserves();
     submit_all(&mut bench, ["quick", "other"]);

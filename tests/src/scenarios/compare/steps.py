@@ -136,6 +136,9 @@ class Schema:
     VOLATILE = re.compile(
         r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<=transient_lastDdlTime=)\d+|(?<=Created Time: ).*?(?=\\n)"
         r"|(?<=Last Access: ).*?(?=\\n)|(?<=transient_lastDdlTime' = ')\d+"
+        r"|(delta.lastCommitTimestamp|current-snapshot-id)\W+\d+"
+        # The size of a Delta table includes its log, which has durations and the user's name.
+        r"|(?<=delta.minWriterVersion=\d\]\\nStatistics: )\d+"
     )
 
     def __init__(self, setup):

@@ -90,6 +90,12 @@ def small_by_flight(cursor):
     return cursor.execute(SMALL).fetchall()[0][0]
 
 
+def small_by_new_cursor(connection):
+    """A cursor prepares a text only once, which would hide what that costs."""
+    with connection.cursor() as new:
+        return small_by_flight(new)
+
+
 def small_by_rest(rest=rest):
     return submit(SMALL, rest)["result"]["rows"][0][0]
 
@@ -127,7 +133,7 @@ def processor_times(clients=8, queries=10):
     """Spark's processor time for each query. It falls for minutes while Java compiles, so the sides take short turns."""
     pid = submit("SELECT reflect('java.lang.ProcessHandle', 'current')")["result"]["rows"][0][0]
     sides = {
-        "flight": (small_by_flight, [connect(f"grpc+tcp://{FLIGHT}") for _ in range(clients)]),
+        "flight": (small_by_new_cursor, [connect(f"grpc+tcp://{FLIGHT}").connection for _ in range(clients)]),
         "rest": (small_by_rest, [http.client.HTTPConnection(REST) for _ in range(clients)]),
     }
 
