@@ -24,6 +24,8 @@ KNOWN = re.findall(r"^\d+\. \*\*(.+?)\.\*\*", DOCUMENT.read_text(), re.MULTILINE
 assert 0 < len(KNOWN) <= MAX_KNOWN_DIFFERENCES, f"{DOCUMENT} has {len(KNOWN)} entries"
 # The outcome of a step that reads Parquet or ORC as text. The bytes of such files differ from run to run.
 BINARY_AS_TEXT = ["a binary file, read as text"]
+# The client of PySpark 4.1 has hung here once. The checks stop their sessions themselves.
+SparkSession.__del__ = lambda session: None
 
 
 @dataclasses.dataclass(frozen=True)
