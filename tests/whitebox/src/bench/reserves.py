@@ -7,6 +7,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from pyspark.sql.types import LongType
+
 sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
 from pool_client import active, cancel_all, run, session, set_pool, until, until_tasks
 
@@ -68,6 +70,18 @@ def under_load(kinds, cores, side, count):
         cancel_all()
 
 
+run("CREATE TABLE written (n INT) USING parquet")
+spark.udf.register("in_python", lambda id: id + sum(range(5_000)), LongType())
+kinds = [(text, rows_for_long_tasks(text, rows)) for text, rows in LONG.items()]
+short_queries("warm-up", 60)
+for first in range(len(kinds)):
+    short_queries("idle", SHORT_QUERIES // len(kinds))
+    under_load(kinds[first:] + kinds[:first], 2, "with reserves", SHORT_QUERIES // len(kinds))
+set_reserve(0)
+# This measures only the wait for a core. Without the reserved slot, the query waits for more than five minutes.
+set_pool("interactive", reservedSlots=1)
+under_load(kinds, 3, "without reserves", 1)
+
 for table in TPCH.glob("*.parquet"):
     run(f"CREATE TABLE {table.stem} USING parquet LOCATION '{table}'")
 queries = [("TPC-H", (TPCH / f"q{number}.sql").read_text()) for number in range(1, 23)]
@@ -76,14 +90,3 @@ for turn, (name, sql) in enumerate(queries + [("counts of range", it) for it in 
     for reserve in sorted([0, 1], reverse=turn % 2 == 0):
         set_reserve(reserve)
         measure(name, "with reserves" if reserve else "without reserves", sql, LOW)
-
-set_reserve(1)
-run("CREATE TABLE written (n INT) USING parquet")
-spark.udf.register("in_python", lambda id: id + sum(range(5_000)), "bigint")
-kinds = [(text, rows_for_long_tasks(text, rows)) for text, rows in LONG.items()]
-short_queries("warm-up", 60)
-for first in range(len(kinds)):
-    short_queries("idle", SHORT_QUERIES // len(kinds))
-    under_load(kinds[first:] + kinds[:first], 2, "with reserves", SHORT_QUERIES // len(kinds))
-set_reserve(0)
-under_load(kinds, 3, "without reserves", 1)
