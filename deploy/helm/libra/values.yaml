@@ -22,7 +22,7 @@ clusterDomain: cluster.local
 spark:
   # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"]. One of these two is needed.
   # deploy/docs/runaways.md has settings for these servers. The applications of `launch` have them already.
-  # Give each one task slot more than it has processors (deploy/docs/reserves.md). Our image of Spark does so in local mode.
+  # Give each one task slot more than it has processors (deploy/docs/reserves.md).
   remote: []
   # A key of a Secret that holds them, comma separated, if they carry a token.
   remoteSecret:
