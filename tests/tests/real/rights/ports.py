@@ -382,6 +382,11 @@ def reader():
     call("admin", "PATCH", "settings", {"rights": "on"})
 
 
+def has_open_default(user):
+    sessions = call("admin", "GET", "sessions")["sessions"]
+    return any(it["sessionId"] == f"default@{user}" and it["state"] != "closed" for it in sessions)
+
+
 def bob_does_not_change_the_answers_of_others():
     """Each user has their own session `default`, because the cluster was created with a login."""
     admin, bob = USERS["admin"][0], USERS["bob"][0]
@@ -394,9 +399,15 @@ def bob_does_not_change_the_answers_of_others():
     admin("GRANT SELECT ON SCHEMA elsewhere TO bob")
     bob("USE elsewhere")
     assert admin(question) == [("true", "default", False)]
+    assert has_open_default("bob")
 
     for value in ("shared", "per-user"):
         shell(f"libra admin settings set session.default {value}")
+        # If the setting came back before Bob's own session is closed, he would find its state again.
+        deadline = time.monotonic() + RECORDED_WITHIN
+        while has_open_default("bob"):
+            assert time.monotonic() < deadline, "Bob's session is not closed"
+            time.sleep(0.1)
         findings = shell("libra admin doctor || true")
         assert ("session.default is shared" in findings) == (value == "shared"), findings
         try:

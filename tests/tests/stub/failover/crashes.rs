@@ -28,16 +28,17 @@ async fn check_crash(role: Role) -> Result<()> {
     cluster.crash(victim)?;
     let at = Instant::now();
     until(
-        "another node to lead, and to own the session",
+        "another node to lead, and the session to get a new epoch",
         TIME_LIMIT,
         || async {
             let api = cluster.api(other)?;
             let leader = api.cluster().await?.leader;
-            let owner = api.get(&format!("sessions/{session}?stale=true")).await?;
-            let owner = owner.json::<libra_tests::harness::Session>(&[200])?.owner;
+            let now = api.get(&format!("sessions/{session}?stale=true")).await?;
+            // The owner can stay the same: the restarted node may register before the new leader declares it down.
+            let epoch = now.json::<libra_tests::harness::Session>(&[200])?.epoch;
             Ok(
                 leader.is_some_and(|leader| leader != victim || role == Role::Owner)
-                    && (owner.node_id != victim || role == Role::Leader),
+                    && (epoch > before.epoch || role == Role::Leader),
             )
         },
     )
