@@ -119,6 +119,9 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("StatementResult.rows", r#"rename = "rowCount""#),
 ];
 
+const FROM_PLUGIN: &str =
+    r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "camelCase")]"#;
+
 /// Numeric fields in which 0 means "no value".
 const NONE_IF_ZERO: &[&str] = &[
     "idle_timeout_ms",
@@ -245,11 +248,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.SessionRecord.closed_by")
         .boxed(".libra.registry.v1.StatementRecord.cancelled_by")
         .boxed(".libra.registry.v1.StatementRecord.forwarded")
-        // The plug-in sends its locks as JSON.
-        .message_attribute(
-            ".libra.registry.v1.Lock",
-            r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "camelCase")]"#,
-        )
+        .boxed(".libra.registry.v1.StatementRecord.reuse")
+        .boxed(".libra.registry.v1.Submit.reuse")
+        .boxed(".libra.registry.v1.Finish.reuse")
+        // The plug-in sends these messages as JSON.
+        .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
         .btree_map(".libra.raft.v1")
         .btree_map(".libra.admin.v1")
         // Comments of a .proto are prose, not doctests.

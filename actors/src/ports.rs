@@ -15,7 +15,7 @@ use libra_proto::registry::{
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
-    Change, EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, SessionId,
+    Change, EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, SessionId,
 };
 use thiserror::Error;
 use tokio::sync::watch;
@@ -112,6 +112,20 @@ pub trait RegistryPort: Send + Sync + 'static {
     /// Asks with a linearizable read whether this node still owns the session under `epoch`. `None` if there is
     /// no answer in time.
     async fn confirm_epoch(&self, id: &SessionId, epoch: Epoch) -> Option<bool>;
+
+    /// What the plug-in gets with a query. `None` if the statement takes no part in the reuse of results.
+    fn reuse_request(&self, _statement: &StatementRecord) -> Option<ReuseRequest> {
+        None
+    }
+
+    /// The stored result that the statement would get for this key, with the id of the statement that has stored it.
+    fn reusable_result(
+        &self,
+        _statement: &StatementRecord,
+        _key: &str,
+    ) -> Option<(JobId, ResultManifest)> {
+        None
+    }
 
     /// Endpoints with queued statements or taken slots.
     fn endpoints_in_use(&self) -> Vec<String>;
@@ -349,6 +363,11 @@ pub trait ResultStorePort: Send + Sync + 'static {
     ) -> Result<Box<dyn ResultWriter>, StoreError> {
         let _ = copying;
         self.writer(job, epoch).await
+    }
+
+    /// Whether this node can read a complete result now, from its own disk or from another node.
+    async fn can_read(&self, _job: JobId, _manifest: &ResultManifest) -> bool {
+        true
     }
 }
 

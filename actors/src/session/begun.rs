@@ -38,6 +38,11 @@ impl SentStatements {
     pub fn insert(&mut self, job: JobId) {
         self.jobs.insert(job);
     }
+
+    /// Records that the statement has got a new operation id.
+    pub fn remove(&mut self, job: JobId) {
+        self.jobs.remove(&job);
+    }
 }
 
 #[cfg(test)]

@@ -429,6 +429,10 @@ fn runner_ended(me: &Me, state: &mut State, job: JobId, spark_session_id: &str, 
         // The registry reports the end as a change. Only a session that is closing also waits for its last runner.
         Outcome::Ended if !state.runners.is_empty() => {}
         Outcome::Ended | Outcome::NotOurs => reconcile(me, state),
+        Outcome::Skipped => {
+            state.sent.remove(job);
+            reconcile(me, state);
+        }
         Outcome::SessionLost { reason, never_sent } => {
             if never_sent {
                 state.never_sent.insert(job);

@@ -7,8 +7,11 @@ use libra_proto::spark::{
     ExecutePlanRequest, Plan, ReattachExecuteRequest, ReattachOptions, Relation,
     ResultChunkingOptions, Sql, plan, relation,
 };
+use libra_proto::types::ReuseRequest;
 
 use super::error::{SparkError, SparkErrorKind};
+use super::plugin_calls::REUSE_HEADER;
+use super::pushed_state::json_header;
 use super::seal::{self, Poisoned};
 use super::session::{POOL_HEADER, SparkSession, USER_HEADER};
 use super::stream::{self, ResponseStream};
@@ -32,7 +35,8 @@ impl SparkSession {
             ..Sql::default()
         };
         let access = StatementAccess::default();
-        self.execute_as("", &access, operation_id, sql, pool).await
+        self.execute_as("", &access, operation_id, sql, pool, None)
+            .await
     }
 
     /// Sends a statement under `operation_id`, and waits for Spark's answer. A failed call is not retried: after
@@ -40,7 +44,8 @@ impl SparkSession {
     /// If Libra's plug-in lacks the current state and so refuses the statement, the statement is sent again.
     ///
     /// If `user` is not empty and Spark has Libra's plug-in, `current_user()` returns `user` in the statement. The
-    /// plug-in checks the user's rights. `access` gives the user's groups and role.
+    /// plug-in checks the user's rights. `access` gives the user's groups and role. With `reuse`, the plug-in may skip
+    /// the execution.
     ///
     /// If the same statement is sent again with the same id, Spark does not run it again, but returns the
     /// responses of the first operation from the beginning.
@@ -57,6 +62,7 @@ impl SparkSession {
         operation_id: &str,
         sql: Sql,
         pool: &str,
+        reuse: Option<&ReuseRequest>,
     ) -> Result<ResponseStream, SparkError> {
         let mut headers = HeaderMap::new();
         if !pool.is_empty() {
@@ -74,6 +80,7 @@ impl SparkSession {
         if let Some(state) = self.client().state() {
             headers.extend([state.caller_header(access)]);
         }
+        headers.extend(reuse.map(|request| json_header(REUSE_HEADER, request)));
         let message = self.execute_request(operation_id, sql);
         let call = self.client().start_statement(access, |revision| {
             let mut request = self.client().request(message.clone());

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::PromiseState;
-use libra_proto::registry::StatementAccess;
+use libra_proto::registry::{ReuseReport, StatementAccess};
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetOption, Operation, Set};
 use libra_proto::spark::{ConfigRequest, KeyValue};
@@ -42,6 +42,8 @@ const REVISION_HEADER: &str = "libra-revision";
 const BEHIND_TRAILER: &str = "libra-behind";
 /// The request header that says where a statement takes its locks.
 const LOCKS_HEADER: &str = "libra-locks";
+/// The request header that asks for the result key of a query.
+pub(super) const REUSE_HEADER: &str = "libra-reuse-bin";
 
 const STATE_KEY: &str = "libra.state";
 const OPERATIONS_KEY: &str = "libra.operations";
@@ -58,12 +60,15 @@ const LOCKS_KEY: &str = "libra.locks";
 const PROMISES_KEY: &str = "libra.promises";
 /// The ids of a Spark session and of its operation follow, with a slash between them.
 const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
+/// The same ids follow.
+const REUSE_KEY: &str = "libra.reuse/";
 
 /// The features of a plug-in that knows the keys with these names.
 const OBJECT_FEATURE: &str = "catalog-object";
 const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
 const PROMISES_FEATURE: &str = "promises";
 const RESERVES_FEATURE: &str = "reserves";
+const REUSE_FEATURE: &str = "reuse";
 const STOPPED_WRITE_FEATURE: &str = "stopped-write";
 
 /// Why Libra refuses a server with an old plug-in, and what an operator can do.
@@ -280,6 +285,16 @@ impl Client {
                 phase: WritePhase::MayHaveCommitted,
                 is_ending: false,
             }),
+        }
+    }
+
+    /// The result key of a query that has sent its last response, or why it has none.
+    pub(super) async fn reuse_report(&self, session_id: &str, operation_id: &str) -> ReuseReport {
+        let key = format!("{REUSE_KEY}{session_id}/{operation_id}");
+        match self.ask_if_supported(REUSE_FEATURE, key).await {
+            Ok(Some(Some(report))) => report,
+            Ok(None) => ReuseReport::refused("Spark has no plug-in of this version of Libra"),
+            Ok(Some(None)) | Err(_) => ReuseReport::refused("Spark did not report its key"),
         }
     }
 
@@ -594,11 +609,11 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE],
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE],
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY],
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, LOCKS_HEADER],
+                CANCEL_JOBS_HEADER, LOCKS_HEADER, REUSE_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<Hello>("hello");
@@ -606,6 +621,8 @@ mod tests {
         check::<LockAnswer>("lock-answer");
         check::<PromiseReport>("promise");
         check::<StoppedWrite>("stopped-write");
+        check::<ReuseReport>("reuse-report");
+        check::<libra_proto::types::ReuseRequest>("reuse-request");
         check::<Operations>("operations");
         check::<GrantRequest>("grant-request");
         check::<session::Open>("session-open");

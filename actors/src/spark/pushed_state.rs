@@ -140,6 +140,19 @@ struct Caller<'a> {
 /// The request header that tells the plug-in what the sender of a request may do.
 pub(super) const CALLER_HEADER: &str = "libra-caller-bin";
 
+/// A binary gRPC header with a message in JSON.
+pub(super) fn json_header(
+    name: &'static str,
+    message: &impl Serialize,
+) -> (HeaderName, HeaderValue) {
+    let json = serde_json::to_vec(message).unwrap_or_default();
+    let value = BinaryMetadataValue::from_bytes(&json);
+    let value = HeaderValue::from_bytes(value.as_encoded_bytes());
+    // Base64 is always a valid header value.
+    let value = value.unwrap_or_else(|_| HeaderValue::from_static(""));
+    (HeaderName::from_static(name), value)
+}
+
 impl PushedState {
     /// The header that describes the sender of a request. The header lists only groups that have grants, because Spark
     /// limits the size of headers.
@@ -153,12 +166,7 @@ impl PushedState {
             is_reader: access.is_reader,
             runs_again: access.runs_again,
         };
-        let json = serde_json::to_vec(&caller).unwrap_or_default();
-        let value = BinaryMetadataValue::from_bytes(&json);
-        let value = HeaderValue::from_bytes(value.as_encoded_bytes());
-        // Base64 is always a valid header value.
-        let value = value.unwrap_or_else(|_| HeaderValue::from_static(""));
-        (HeaderName::from_static(CALLER_HEADER), value)
+        json_header(CALLER_HEADER, &caller)
     }
 
     /// Whether a plug-in that locks only in files would go unseen by other writers.

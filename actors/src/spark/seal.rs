@@ -25,8 +25,16 @@ pub fn poison(operation_id: &str) -> String {
 /// Whether `schema` belongs to the result of the poison for this operation id, and not to the result of a user's
 /// statement.
 pub fn is_sealed(operation_id: &str, schema: &[u8]) -> bool {
-    let seal = format!("{COLUMN_PREFIX}{operation_id}");
+    has_column(schema, &format!("{COLUMN_PREFIX}{operation_id}"))
+}
+
+/// Whether `schema` says that the plug-in has skipped this operation, because its result is known.
+pub fn is_skipped(operation_id: &str, schema: &[u8]) -> bool {
+    has_column(schema, &format!("libra-skipped-{operation_id}"))
+}
+
+fn has_column(schema: &[u8], name: &str) -> bool {
     schema
-        .windows(seal.len())
-        .any(|window| window == seal.as_bytes())
+        .windows(name.len())
+        .any(|window| window == name.as_bytes())
 }

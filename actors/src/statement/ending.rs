@@ -58,6 +58,13 @@ impl Runner {
             Err(_) if end != End::Succeeded => (end, None),
             Err(reason) => (End::Failed(unknown_changes(&reason)), None),
         };
+        let is_whole =
+            end == End::Succeeded && writer.as_ref().is_some_and(|it| !it.stored().truncated);
+        let mut reuse = None;
+        if is_whole && self.statement.active_reuse().is_some() {
+            let report = Box::pin(self.spark.reuse_report(&self.statement.operation_id));
+            reuse = Some(Box::new(report.await));
+        }
         let (state, result, error) = match (end, &mut writer) {
             (End::Succeeded, Some(writer)) => match writer.seal().await {
                 Ok(manifest) => (StatementState::Succeeded, Some(manifest), None),
@@ -100,8 +107,9 @@ impl Runner {
             error,
             needs_cleanup,
             session_state,
+            reuse,
         };
-        self.commit(finish, sealed).await
+        self.commit(command::Kind::Finish(finish), sealed).await
     }
 
     /// What the statement has changed in its session. `None` if the statement cannot change the session, or if no
@@ -123,18 +131,18 @@ impl Runner {
         changes.map(Some)
     }
 
-    async fn commit(&self, finish: Finish, mut sealed: Option<&mut dyn ResultWriter>) -> Outcome {
+    /// Proposes a command about this statement until the registry answers.
+    pub(super) async fn commit(
+        &self,
+        command: command::Kind,
+        mut sealed: Option<&mut dyn ResultWriter>,
+    ) -> Outcome {
         let mut backoff = Duration::from_millis(20);
         loop {
             if self.fence.pass().await == Owner::Another {
                 return Outcome::NotOurs;
             }
-            match self
-                .ports
-                .registry
-                .propose(command::Kind::Finish(finish.clone()))
-                .await
-            {
+            match self.ports.registry.propose(command.clone()).await {
                 Proposed::Applied(_) => return Outcome::Ended,
                 Proposed::Rejected(rejection) => {
                     return match rejection.code() {
@@ -162,7 +170,7 @@ impl Runner {
         }
     }
 
-    async fn release(&self) {
+    pub(super) async fn release(&self) {
         let call = self.spark.release(&self.statement.operation_id);
         let call = call.instrument(spans::release(&self.statement));
         if let Ok(Err(error)) = timeout(RELEASE_LIMIT, call).await {

@@ -3,6 +3,7 @@
 //! - `machine`: decides what happens next, without I/O.
 //! - `runner`: performs the machine's actions. `ending` performs the last ones.
 //! - `leaving`: passes a statement on if this node cannot store its result.
+//! - `reuse`: reports a query that the plug-in has skipped.
 //! - `effect`: determines what a stopped statement may have written.
 //! - `cleanup`: stops operations whose statement has ended without an answer from Spark.
 //! - `watcher`: watches operations that clients run themselves.
@@ -17,6 +18,7 @@ mod ending;
 mod failure;
 mod leaving;
 pub mod machine;
+mod reuse;
 mod runner;
 pub(crate) mod spans;
 mod stop;

@@ -52,6 +52,8 @@ pub(crate) struct Ports {
 pub(crate) enum Outcome {
     /// The end of the statement is committed and applied.
     Ended,
+    /// Spark has skipped the query. If the statement runs again, it has a new operation id that was never sent.
+    Skipped,
     /// The session has another owner or epoch: nothing was changed.
     NotOurs,
     /// The Spark session is gone; the statement is still `running` in the registry.
@@ -67,6 +69,7 @@ impl Outcome {
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Ended => "ended",
+            Self::Skipped => "skipped",
             Self::NotOurs => "not-ours",
             Self::SessionLost { .. } => "session-lost",
         }
@@ -251,6 +254,7 @@ impl Runner {
                     return Outcome::SessionLost { reason, never_sent };
                 }
                 Action::Leave { cause } => return self.leave(cause).await,
+                Action::ReportSkip => return Box::pin(self.report_skip()).await,
                 Action::Stop => return Outcome::NotOurs,
                 other => {
                     // An interrupt would also stop the poison, which runs with the same operation id.
@@ -330,6 +334,7 @@ impl Runner {
             Action::Read
             | Action::Finish { .. }
             | Action::SessionLost { .. }
+            | Action::ReportSkip
             | Action::Leave { .. }
             | Action::Stop => Event::Waited,
         }
@@ -359,9 +364,10 @@ impl Runner {
         // An error is not expected here, because the parameters were checked when the statement was accepted.
         let sql = with_parameters(statement.code.clone(), &parameters)
             .map_err(|mistake| SparkError::rejected(&mistake.allowed))?;
+        let reuse = self.ports.registry.reuse_request(statement);
         let sent = self
             .spark
-            .execute_as(user, &access, operation, sql, pool)
+            .execute_as(user, &access, operation, sql, pool, reuse.as_ref())
             .instrument(spans::execute(statement))
             .await;
         failpoint::hit("sent-not-answered");
@@ -408,6 +414,11 @@ impl Runner {
                 self.ports.live.reconnecting(self.job(), false);
             }
             machine.progressed();
+            if self.is_skip(&response) {
+                // Spark logs an error if an operation is released before its end.
+                while let Ok(Some(_)) = stream.next().await {}
+                return Event::Skipped;
+            }
             answered |= matches!(response.body, Body::Schema(_) | Body::Batch { .. });
             if let Some(event) = self.store(response, writer).await {
                 return event;
@@ -500,6 +511,14 @@ impl Runner {
         };
         if let Ok(AppendOutcome::PassedToReader) = appended {
             self.ports.live.waits_for_reader(self.job());
+        }
+        if !passes_rest
+            && matches!(
+                appended,
+                Ok(AppendOutcome::PassedToReader | AppendOutcome::Truncated)
+            )
+        {
+            Box::pin(self.report_too_large()).await;
         }
         let cut = match appended {
             Ok(AppendOutcome::ReaderBusy) => return Some(Event::StreamEnded),

@@ -50,6 +50,9 @@ pub struct SubmitRequest {
     #[schema(exclusive_minimum = 0, maximum = 31536000)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<f64>,
+    /// `false`: Spark runs the query, even if Libra has its result. The header `X-Libra-Reuse` has the same meaning.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reuse: Option<bool>,
 }
 
 impl SubmitRequest {

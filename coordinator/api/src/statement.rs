@@ -100,6 +100,17 @@ pub struct Statement {
     /// The tables and views that the statement has changed, created or dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<String>,
+    /// True if the statement got the result of an equal query, so that Spark did not run it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reused: Option<bool>,
+    /// The id of that query, if the caller may see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "job-17")]
+    pub reused_from: Option<String>,
+    /// Why this query cannot share its result with equal ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "it reads no table")]
+    pub not_reused: Option<String>,
     /// Why the statement failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
@@ -117,7 +128,8 @@ pub struct WaitingFor {
     /// `session-starting`: the statement's session has no Spark session yet. `spark-unreachable`: Spark does not
     /// answer. `table`: the statement runs, and needs a table that other statements write. `spark-busy`: Spark still
     /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
-    /// statements run in order. `core`: the statement runs, but all its tasks wait for cores.
+    /// statements run in order. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
+    /// query runs, and this one will get its result.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -200,8 +212,8 @@ pub struct QueryContext {
 
 impl Statement {
     /// Converts a statement's registry record, and hides the secrets in its texts. `owner` is the current owner of the
-    /// session. The caller adds `result`, `waiting_for`, `spark_busy`, and two fields that only the owner knows:
-    /// `progress` and `reconnecting`.
+    /// session. The caller adds `result`, `waiting_for`, `spark_busy`, `reused_from`, and two fields that only the owner
+    /// knows: `progress` and `reconnecting`.
     pub fn of(record: &StatementRecord, owner: NodeId) -> Self {
         let record = &*secrets::redact_statement(record);
         let owner_node_id = match record.ended_on_node {
@@ -236,6 +248,9 @@ impl Statement {
             usage: record.usage.map(Usage::from),
             reads: record.reads.clone(),
             writes: record.writes.clone(),
+            reused: record.reused_from().map(|_| true),
+            reused_from: None,
+            not_reused: record.reuse_refusal().map(str::to_owned),
             error: record.error.as_ref().map(Error::of),
             result: None,
         }

@@ -68,6 +68,7 @@ impl From<Usage> for registry::Usage {
 
 /// What the statements of one user, of one pool or with one tag have consumed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct UsageSum {
     /// The name of the user or of the pool, or the tag.
     #[schema(example = "alice")]
@@ -77,6 +78,12 @@ pub struct UsageSum {
     /// What they have consumed.
     #[serde(flatten)]
     pub usage: Usage,
+    /// Number of statements that got the result of an equal query.
+    #[serde(default)]
+    pub reused_results: u64,
+    /// The core time that those statements would have taken, in seconds.
+    #[serde(default)]
+    pub saved_core_seconds: f64,
 }
 
 /// The usage of a period. The longest core time comes first.

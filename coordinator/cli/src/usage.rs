@@ -79,6 +79,7 @@ fn row(by: UsageBy, sum: &UsageSum) -> Fields {
         ("SPILLED", Cell::number(bytes(usage.spill_bytes)).optional()),
         ("TASKS", Cell::number(usage.tasks).optional()),
         ("FAILED", Cell::number(usage.failed_tasks).optional()),
+        ("REUSED", Cell::number(sum.reused_results).optional()),
     ]
 }
 
@@ -106,6 +107,8 @@ mod tests {
         let sum = UsageSum {
             name: "nightly".to_owned(),
             statements: 17,
+            reused_results: 9,
+            saved_core_seconds: 30.0,
             usage,
         };
         let report = Report {
@@ -119,8 +122,8 @@ mod tests {
         };
         let shown = |format| render(&report, format, style, true, Utc::now()).unwrap();
         let expected = "\
-TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED
-nightly          17         412.5  1.0 GiB      0 B   1.5 KiB      0 B    640       1";
+TAG      STATEMENTS  CORE SECONDS     READ  WRITTEN  SHUFFLED  SPILLED  TASKS  FAILED  REUSED
+nightly          17         412.5  1.0 GiB      0 B   1.5 KiB      0 B    640       1       9";
         assert_eq!(shown(OutputFormat::Table), expected);
         let json = shown(OutputFormat::Json);
         assert!(

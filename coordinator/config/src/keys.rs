@@ -347,6 +347,11 @@ static OTHER_KEYS: &[Key] = &[
         "Number of nodes that store each result, at most all nodes",
         |c, v| put(&mut c.results.replicas, whole(v, 1, 100)),
     ),
+    unset(
+        "libra.results.reuse",
+        "Whether a query gets the stored result of an equal one, if nothing has changed; default: true in a new cluster",
+        |c, v| put(&mut c.results.reuse, flag(v).map(Some)),
+    ),
     one(
         "libra.history.days",
         "30",

@@ -133,6 +133,8 @@ pub struct Results {
     pub retention_statements: u32,
     /// Number of nodes that store each result.
     pub replicas: u32,
+    /// Whether equal queries share their results. `None` = nobody has chosen.
+    pub reuse: Option<bool>,
 }
 
 /// Limits of the history, which keeps ended statements without their results.

@@ -91,6 +91,7 @@ pub use statements::clients::{
     ClientOperation, InterruptTarget, NewClientSession, client_session_id,
 };
 pub use statements::history::StatementPage;
+pub use statements::reuse::ReuseSummary;
 pub use statements::submit::{Client, Submission, Submitted};
 pub use statements::usage::MeasuredUsage;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use libra_proto::admin::{self, WaitingFor};
 use libra_proto::registry::{
-    ApplicationRecord, SessionRecord, SessionState, SessionStateRecord, StatementRecord,
-    StatementState, Usage,
+    ApplicationRecord, ResultManifest, SessionRecord, SessionState, SessionStateRecord,
+    StatementRecord, StatementState, Usage,
 };
 use libra_proto::types::{ErrorClass, JobId, NodeId, SessionId};
 use libra_raft::registry::{Registry, StatementCounts};
@@ -35,6 +35,8 @@ pub struct StatementSnapshot {
     pub usage: Option<Usage>,
     /// True if only the history still has the statement.
     pub is_past: bool,
+    /// The statement whose result this one has got, and where that result is stored.
+    pub reused_result: Option<(JobId, Box<ResultManifest>)>,
 }
 
 #[derive(Debug, Clone)]
@@ -66,6 +68,19 @@ impl StatementSnapshot {
     /// store and waits for a client to read them.
     pub fn is_readable(&self) -> bool {
         self.has_ended() || self.live.waits_for_reader
+    }
+
+    /// Where the rows are stored: the statement that has written them, and its manifest.
+    pub fn stored_result(&self) -> Option<(JobId, &ResultManifest)> {
+        match &self.reused_result {
+            Some((job, manifest)) => Some((*job, manifest)),
+            None => Some((self.job(), self.record.result.as_ref()?)),
+        }
+    }
+
+    /// Whether the statement has lost its connection to Spark, or its Spark server.
+    pub fn is_reconnecting(&self) -> bool {
+        self.live.reconnecting || (self.record.waits_again && !self.record.waits_after_skip())
     }
 
     /// Whether Libra has the result. False if a Spark Connect client has read the result directly from Spark.
@@ -127,6 +142,9 @@ impl Service {
             is_spark_busy: registry.keeps_slot(JobId(record.job)),
             usage: record.usage.or_else(|| Some(measured()?.usage)),
             is_past: false,
+            reused_result: registry
+                .result_source(record)
+                .and_then(|it| Some((JobId(it.job), Box::new(it.result.clone()?)))),
         }
     }
 }

@@ -36,7 +36,17 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
         let from = open.next(now_ms);
         open.add(registry.view(|registry| registry.ended_from(from, usize::MAX)));
         let mut statements = open.settled(now_ms, |statement| {
-            service.measured_usage(&statement.endpoint, &statement.operation_id)
+            let measured = service.measured_usage(&statement.endpoint, &statement.operation_id);
+            // A reused result counts, even if Spark says nothing about its statement.
+            measured.or(statement.reused_from.map(|_| MeasuredUsage::default()))
+        });
+        // What a reused result has saved is known only when the usage of its source is recorded.
+        statements.retain(|usage| {
+            let source = open
+                .statements
+                .get(&JobId(usage.job))
+                .and_then(|it| it.reused_from);
+            source.is_none_or(|source| !open.statements.contains_key(&source))
         });
         for usage in &mut statements {
             let statement = open.statements.get(&JobId(usage.job));
@@ -75,6 +85,7 @@ struct OpenStatement {
     endpoint: String,
     operation_id: String,
     ended_ms: u64,
+    reused_from: Option<JobId>,
     /// The usage at the last look.
     usage: Option<Usage>,
 }
@@ -96,6 +107,7 @@ impl OpenStatements {
                     endpoint: statement.endpoint.clone(),
                     operation_id: statement.operation_id.clone(),
                     ended_ms: statement.completed_at_ms,
+                    reused_from: statement.reused_from(),
                     usage: None,
                 };
                 let job = JobId(statement.job);

@@ -35,6 +35,7 @@ pub(crate) struct PoolMetrics {
     started: IntCounterVec,
     ended: IntCounterVec,
     failed: IntCounterVec,
+    reuse: IntCounterVec,
     queue_time: HistogramVec,
     run_time: HistogramVec,
 }
@@ -65,6 +66,14 @@ impl PoolMetrics {
             let _ = failed.with_label_values(&[class.name()]);
         }
         let _ = failed.with_label_values(&[SPARK_ERROR]);
+        let reuse = counter(
+            "libra_result_reuse_total",
+            "Queries that succeeded while reuse was on, by outcome: hit, miss or refused",
+            &["outcome"],
+        )?;
+        for outcome in ["hit", "miss", "refused"] {
+            let _ = reuse.with_label_values(&[outcome]);
+        }
         metrics.register(Box::new(PoolGauges::new(service)?))?;
         Ok(Self {
             submitted: counter(
@@ -83,6 +92,7 @@ impl PoolMetrics {
                 &["pool", "state"],
             )?,
             failed,
+            reuse,
             queue_time: histogram(
                 "libra_pool_queue_time_seconds",
                 "Time from acceptance to start, by pool",
@@ -140,6 +150,14 @@ impl PoolMetrics {
                 if statement.started_at_ms != 0 {
                     let run_time = self.run_time.with_label_values(&[pool]);
                     run_time.observe(seconds(it.execution_time_ms));
+                }
+                if statement.reuse.is_some() && statement.state() == StatementState::Succeeded {
+                    let outcome = match (statement.reused_from(), statement.reuse_refusal()) {
+                        (Some(_), _) => "hit",
+                        (None, None) => "miss",
+                        (None, Some(_)) => "refused",
+                    };
+                    self.reuse.with_label_values(&[outcome]).inc();
                 }
                 if let Some(error) = &statement.error {
                     let class = ErrorClass::of_name(&error.error_class);

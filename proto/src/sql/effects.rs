@@ -25,6 +25,17 @@ pub fn only_reads(sql: &str) -> bool {
     }
 }
 
+/// Whether the statement is a query, and not a command such as SHOW or INSERT.
+pub fn is_query(sql: &str) -> bool {
+    let first = words(sql).next().unwrap_or_default();
+    is_one_of(first, &["SELECT", "VALUES", "TABLE", "WITH", "FROM"]) && only_reads(sql)
+}
+
+/// Whether a query may name a table. False for a query such as `SELECT 1`.
+pub fn may_name_table(sql: &str) -> bool {
+    words(sql).any(|word| is_one_of(word, &["FROM", "TABLE", "JOIN"]))
+}
+
 /// Whether the statement may add something to its Spark session, or may change or drop what the session has.
 pub fn may_change_session(sql: &str) -> bool {
     let first = words(sql).next().unwrap_or_default();

@@ -6,7 +6,9 @@ mod effects;
 mod script;
 
 pub(crate) use effects::words;
-pub use effects::{is_one_of, may_add_to_session, may_change_session, only_reads};
+pub use effects::{
+    is_one_of, is_query, may_add_to_session, may_change_session, may_name_table, only_reads,
+};
 pub use script::{Script, split};
 
 /// Keywords that auto-completion offers, separated by spaces.

@@ -9,8 +9,8 @@
 /// released version knows a command or a record, any change to what `apply` does with it needs a new level.
 ///
 /// - 10: the previous released version, 48bcabc.
-/// - 11 to 13: the changes that have a constant with this value.
-pub const FEATURE_LEVEL: u32 = 13;
+/// - 11 to 14: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 14;
 
 /// From this feature level on, a restore takes over the tokens of the backup.
 pub const RESTORED_TOKENS_LEVEL: u32 = 11;
@@ -30,6 +30,9 @@ pub const TABLE_LOCKS_LEVEL: u32 = 12;
 
 /// From this feature level on, pools have reserves and preemption, and the usage has waits for cores.
 pub const RESERVES_LEVEL: u32 = 13;
+
+/// From this feature level on, the results of queries can be reused.
+pub const REUSE_LEVEL: u32 = 14;
 
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;

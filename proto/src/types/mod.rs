@@ -13,6 +13,7 @@ mod limits;
 mod locks;
 mod pool_terms;
 mod reserves;
+mod reuse;
 mod session_state;
 mod setting;
 mod totals;
@@ -33,5 +34,6 @@ pub use locks::{LOCK_TIMEOUT, LOCKS_FEATURE, LockAnswer, LockReport, QueuedLock}
 pub use reserves::{
     PREEMPT_AFTER_ALLOWED, default_reserve, fit_reserves, free_for_pool, preempt_after_ms,
 };
+pub use reuse::ReuseRequest;
 pub use session_state::{LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 pub use upload::UploadReference;

@@ -22,16 +22,16 @@ pub(super) fn edit<T: Default + PartialEq>(
     }
 }
 
-/// Like [`edit`], for maps with a set for each node.
+/// Like [`edit`], for maps with a set for each node or statement.
 pub(super) fn edit_at<T>(
     map: &mut BTreeMap<u64, BTreeSet<T>>,
-    node: u64,
+    id: u64,
     change: impl FnOnce(&mut BTreeSet<T>),
 ) {
-    let set = map.entry(node).or_default();
+    let set = map.entry(id).or_default();
     change(set);
     if set.is_empty() {
-        map.remove(&node);
+        map.remove(&id);
     }
 }
 

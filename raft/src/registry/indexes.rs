@@ -115,6 +115,10 @@ pub(super) struct Indexes {
     /// Idempotency-Keys of removed statements and batches, by their hash.
     pub(super) past_keys: BTreeMap<u128, PastSubmission>,
     pub(super) batches: BatchIndex,
+    /// The statements whose results can be reused, by the hash of their query.
+    pub(super) reusable: BTreeMap<String, BTreeSet<JobId>>,
+    /// For each statement, those that have got its result or wait for it.
+    pub(super) dependents: BTreeMap<u64, BTreeSet<JobId>>,
     /// Size of all results that are stored in the registry itself, in bytes.
     pub(super) inline_bytes: u64,
     /// Size of the kept states of all sessions, in bytes.
@@ -245,6 +249,11 @@ impl Indexes {
             }
             StatementState::Unspecified => {}
         }
+        if let Some(other) = statement.reused_from().or(statement.followed_job()) {
+            edit_at(&mut self.dependents, other.0, |jobs| {
+                put(jobs, job, present)
+            });
+        }
         if !statement.state().has_ended() {
             edit(&mut self.users, &statement.user, |user| {
                 count(&mut user.active, 1, present);
@@ -344,6 +353,11 @@ impl Indexes {
     fn mark_result(&mut self, statement: &StatementRecord, present: bool) {
         let inline = statement.result.as_ref().map_or(0, |it| it.inline.len());
         count(&mut self.inline_bytes, inline as u64, present);
+        if let Some(reuse) = statement.active_reuse().filter(|it| !it.key.is_empty()) {
+            edit(&mut self.reusable, &reuse.query, |jobs| {
+                put(jobs, JobId(statement.job), present)
+            });
+        }
     }
 
     fn mark_slot(&mut self, endpoint: &str, pool: &str, present: bool) {

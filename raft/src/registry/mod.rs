@@ -26,6 +26,7 @@ mod queries;
 mod records;
 mod reserves;
 mod retention;
+mod reuse;
 mod revive;
 mod snapshot;
 mod state;

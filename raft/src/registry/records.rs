@@ -213,9 +213,10 @@ pub(super) fn lets_start(session: &SessionRecord, statement: &StatementRecord) -
         && forwarded.is_none_or(|forwarded| forwarded.left_at_ms == 0)
 }
 
-/// Whether the statement waits for an earlier statement of its session, or for another statement that runs again.
+/// Whether the statement waits for an earlier statement of its session, for another statement that runs again, or for an
+/// equal query.
 pub(super) fn waits_for_other(statement: &StatementRecord) -> bool {
-    statement.waits_for_earlier || statement.waits_for_turn
+    statement.waits_for_earlier || statement.waits_for_turn || statement.followed_job().is_some()
 }
 
 /// Size of the statement's text and parameters, in bytes.
@@ -226,7 +227,10 @@ pub(super) fn text_bytes(statement: &StatementRecord) -> u64 {
 /// The key under which the registry's index lists an operation in Spark. Clients choose the ids of forwarded
 /// operations, so these ids are only unique within a session.
 pub(super) fn operation_key(statement: &StatementRecord) -> Cow<'_, str> {
-    let id = statement.operation_id.as_str();
+    let first = statement.reuse.as_ref().map(|it| &it.first_operation_id);
+    let id = first
+        .filter(|it| !it.is_empty())
+        .unwrap_or(&statement.operation_id);
     match statement.forwarded {
         Some(_) => Cow::Owned(forwarded_key(&statement.session_id, id)),
         None => Cow::Borrowed(id),

@@ -180,9 +180,14 @@ impl Registry {
                 is_in_excess || is_due(*position, *at)
             })
             .map(|(_, (_, job))| *job)
-            .filter(|job| !self.records.cleanups.contains_key(job))
+            .filter(|job| !self.is_in_use(*job))
             .take(limit)
             .collect()
+    }
+
+    /// Whether an ended statement must stay: it has a clean-up, or other statements refer to its result.
+    pub(super) fn is_in_use(&self, job: JobId) -> bool {
+        self.records.cleanups.contains_key(&job) || self.index.dependents.contains_key(&job.0)
     }
 
     /// Returns a function that says whether an ended statement or session has exceeded its retention. The function

@@ -218,7 +218,13 @@ fn end_of(
     now: u64,
     summary: &mut Restored,
 ) -> StatementRecord {
-    if let Some(result) = &mut statement.result {
+    if let Some(reuse) = &mut statement.reuse {
+        // The tables may have been restored too, so their versions say nothing.
+        reuse.key.clear();
+        reuse.followed_job = 0;
+    }
+    let is_own = statement.reused_from().is_none();
+    if let Some(result) = statement.result.as_mut().filter(|_| is_own) {
         result.holders.clear();
         let is_lost = result.inline.is_empty() && result.rows > 0;
         summary.results_lost += u64::from(is_lost);

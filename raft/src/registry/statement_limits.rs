@@ -74,5 +74,6 @@ impl Registry {
 
 /// Whether the pool's limits apply to the statement: the statement runs, and nobody has stopped it yet.
 fn is_limited(statement: &StatementRecord) -> bool {
-    statement.state() == StatementState::Running && holds_slot(statement) && !has_intent(statement)
+    let runs = holds_slot(statement) || statement.followed_job().is_some();
+    statement.state() == StatementState::Running && runs && !has_intent(statement)
 }

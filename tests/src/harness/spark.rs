@@ -22,6 +22,8 @@ use super::wait::until_some;
 pub(super) const JAVA_OPTIONS: &str =
     "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC";
 const MAIN_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
+const THRIFT_CLASS: &str = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2";
+const THRIFT_READY: &str = "Starting ThriftBinaryCLIService on port";
 const INTERCEPTORS: &str = "spark.connect.grpc.interceptor.classes";
 const READY: &str = "Spark Connect server started at";
 const UI_AT: &str = "Successfully started service 'SparkUI' on port ";
@@ -58,6 +60,7 @@ pub struct SparkBuilder {
     class_path: Vec<PathBuf>,
     runs_python: bool,
     has_plugin: bool,
+    is_thrift_server: bool,
 }
 
 impl SparkBuilder {
@@ -141,6 +144,13 @@ impl SparkBuilder {
         self
     }
 
+    /// Starts Spark's own Thrift Server in place of Spark Connect, as a peer. It listens on [`SparkServer::port`].
+    #[must_use]
+    pub fn thrift_server(mut self) -> Self {
+        self.is_thrift_server = true;
+        self.without_plugin()
+    }
+
     /// Starts it and waits until it is ready.
     ///
     /// # Errors
@@ -218,6 +228,7 @@ impl SparkServer {
             class_path: Vec::new(),
             runs_python: false,
             has_plugin: false,
+            is_thrift_server: false,
         }
     }
 
@@ -225,6 +236,12 @@ impl SparkServer {
     #[must_use]
     pub fn endpoint(&self) -> String {
         format!("sc://127.0.0.1:{}", self.grpc)
+    }
+
+    /// The port for clients.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.grpc
     }
 
     /// Spark's own record of what it ran since its last start.
@@ -322,7 +339,14 @@ impl SparkServer {
         for (key, value) in own.into_iter().chain(given) {
             command.args(["--conf", &format!("{key}={value}")]);
         }
-        command.args(["--class", MAIN_CLASS, "spark-internal"]);
+        if self.builder.is_thrift_server {
+            command
+                .env("HIVE_SERVER2_THRIFT_BIND_HOST", "127.0.0.1")
+                .env("HIVE_SERVER2_THRIFT_PORT", self.grpc.to_string())
+                .args(["--class", THRIFT_CLASS, "spark-internal"]);
+        } else {
+            command.args(["--class", MAIN_CLASS, "spark-internal"]);
+        }
         Ok(command)
     }
 }
@@ -331,5 +355,6 @@ fn check_ready(process: &mut GroupProcess) -> Result<Option<()>> {
     if let Some(status) = process.exited()? {
         bail!("Spark ended with {status}");
     }
-    Ok(process.printed()?.contains(READY).then_some(()))
+    let printed = process.printed()?;
+    Ok((printed.contains(READY) || printed.contains(THRIFT_READY)).then_some(()))
 }

@@ -16,6 +16,7 @@ mod pools;
 mod profile;
 mod proto_descriptors;
 mod reserves;
+mod reuse;
 mod rights;
 mod runaways;
 mod skeleton;

@@ -107,6 +107,7 @@ impl Machine {
                 Action::Read
             }
             Event::Complete => finish(End::Succeeded),
+            Event::Skipped => Action::ReportSkip,
             Event::Cut => stop_in_spark(End::Succeeded),
             Event::StreamEnded => {
                 self.on_answer();

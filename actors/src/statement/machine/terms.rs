@@ -159,6 +159,8 @@ pub enum Event {
     Complete,
     /// The result was cut at a limit. The part before the limit is stored durably.
     Cut,
+    /// The plug-in has skipped the query, because an equal one has its result. Nothing was stored.
+    Skipped,
     /// The server ended the stream before the operation's end.
     StreamEnded,
     Failed(Failure),
@@ -216,6 +218,8 @@ pub enum Action {
         /// Whether the operation is possibly still running in Spark, so that it must be stopped and released.
         needs_cleanup: bool,
     },
+    /// Tell the registry that the query was skipped. The registry decides how it goes on.
+    ReportSkip,
     /// The Spark session is gone. The session actor decides what happens to all its statements.
     SessionLost {
         reason: String,

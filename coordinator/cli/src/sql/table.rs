@@ -118,8 +118,9 @@ pub(super) fn footer(statement: &Statement) -> String {
         .as_ref()
         .map_or(0, |result| result.row_count);
     let millis = statement.execution_time_ms.unwrap_or_default();
+    let reused = statement.reused.map_or("", |_| ", reused");
     format!(
-        "{} ({}.{:03} s)",
+        "{} ({}.{:03} s{reused})",
         count(rows, "row"),
         millis / 1000,
         millis % 1000

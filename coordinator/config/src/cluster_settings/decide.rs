@@ -8,10 +8,10 @@ use libra_proto::registry::{
     ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
     TableLocks, command,
 };
-use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, TABLE_LOCKS_LEVEL};
+use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL, TABLE_LOCKS_LEVEL};
 
 use super::table::{
-    DEFAULT_SESSION, MODE, SETTINGS, Setting, TABLE_LOCKS, apply_settings, settings_of,
+    DEFAULT_SESSION, MODE, REUSE, SETTINGS, Setting, TABLE_LOCKS, apply_settings, settings_of,
 };
 use crate::{Config, Key};
 
@@ -83,6 +83,11 @@ impl RegistrySettings {
             let recorded = recorded(TABLE_LOCKS).map(|it| it.table_locks());
             settings.set_table_locks(recorded.unwrap_or(TableLocks::Registry));
         }
+        if self.level < REUSE_LEVEL {
+            settings.reuse_results = None;
+        } else if !chosen.values.contains_key(REUSE) {
+            settings.reuse_results = recorded(REUSE).map_or(Some(true), |it| it.reuse_results);
+        }
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {
             settings: Some(settings),
@@ -112,6 +117,7 @@ impl RegistrySettings {
             let is_in_file = match *name {
                 DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
                 TABLE_LOCKS => own.table_locks != TableLocks::Unspecified,
+                REUSE => own.results.reuse.is_some(),
                 _ => value != read(&usual),
             };
             if is_in_file {

@@ -30,6 +30,9 @@ pub(super) const DEFAULT_SESSION: &str = "session.default";
 /// Where Spark locks tables. An upgraded cluster keeps its files until somebody chooses the registry.
 pub(super) const TABLE_LOCKS: &str = "table-locks";
 
+/// An upgraded cluster reuses no results until somebody chooses that.
+pub(super) const REUSE: &str = "results.reuse";
+
 pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
     Setting {
@@ -62,6 +65,11 @@ pub(super) const SETTINGS: &[Setting] = &[
         minutes(c.results.key_retention)
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
+    Setting {
+        name: REUSE,
+        since: libra_proto::types::REUSE_LEVEL,
+        read: |c| c.results.reuse.unwrap_or(true).to_string(),
+    },
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
@@ -171,6 +179,7 @@ pub fn settings_of(config: &Config) -> Settings {
         uploaded_bytes: config.batches.upload_bytes,
         default_session: config.session.default.into(),
         table_locks: config.table_locks.into(),
+        reuse_results: config.results.reuse,
     }
 }
 
@@ -185,6 +194,7 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
         TableLocks::Unspecified => TableLocks::Files,
         chosen => chosen,
     };
+    config.results.reuse = Some(settings.reuse_results());
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
@@ -269,6 +279,7 @@ mod tests {
             "rights" => "report",
             DEFAULT_SESSION => "per-user",
             TABLE_LOCKS => "files",
+            REUSE => "false",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
             "limits.user-share" => "0.25",
@@ -287,7 +298,8 @@ mod tests {
                 Some((setting.read)(&config).as_str()),
                 key.default
                     .or((setting.name == DEFAULT_SESSION).then_some("shared"))
-                    .or((setting.name == TABLE_LOCKS).then_some("registry")),
+                    .or((setting.name == TABLE_LOCKS).then_some("registry"))
+                    .or((setting.name == REUSE).then_some("true")),
                 "{}",
                 setting.name
             );

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
     Access, Front, POOL, SESSION, USER, bearer_of_password, claimed_user, name_and_password,
-    parse_header, statement_tags,
+    parse_header, statement_tags, wants_reuse,
 };
 use libra_proto::registry::SessionState;
 use libra_proto::trace::{self, TraceContext};
@@ -42,6 +42,8 @@ pub(super) struct Call {
     pub(super) pool: String,
     /// The tags of the statement.
     pub(super) tags: Vec<String>,
+    /// The header `x-libra-reuse`.
+    pub(super) reuse: Option<bool>,
     /// The client's trace and span.
     pub(super) trace: Option<TraceContext>,
     /// Whether the client reads the schema that comes with a prepared statement.
@@ -157,6 +159,7 @@ impl Flight {
             pool: pool.map_or_else(|| self.service.default_pool(&caller), |it| it.to_string()),
             caller,
             tags: statement_tags(headers),
+            reuse: wants_reuse(headers)?,
             trace: trace::extract(headers),
             reads_prepared_schema: !is_adbc,
             reads_all_endpoints: is_adbc,

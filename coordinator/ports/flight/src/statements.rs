@@ -93,6 +93,7 @@ impl Flight {
                 parameters: query.parameters,
                 pool: Some(call.pool.clone()),
                 tags: call.tags.clone(),
+                reuse: call.reuse,
                 description: query.description.map(str::to_owned),
                 ..SubmitRequest::default()
             },
@@ -249,7 +250,7 @@ impl Flight {
         descriptor: FlightDescriptor,
     ) -> Result<FlightInfo, Failure> {
         let job = statement.job();
-        let manifest = statement.record.result.as_ref();
+        let manifest = statement.stored_result().map(|(_, it)| it);
         // If the statement has ended without a result, any node can answer the client, so no addresses are needed.
         let has_no_result = statement.has_ended() && manifest.is_none();
         let called = call.authority.as_deref();

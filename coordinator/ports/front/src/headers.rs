@@ -30,6 +30,22 @@ pub fn statement_tags(headers: &HeaderMap) -> Vec<String> {
     tags
 }
 
+/// Whether the client's queries may get stored results: the header `x-libra-reuse`. `None` without this header.
+///
+/// # Errors
+/// When the value is not `true` or `false`.
+pub fn wants_reuse(headers: &HeaderMap) -> Result<Option<bool>, ServiceError> {
+    const NAME: &str = "x-libra-reuse";
+    let value = headers
+        .get(NAME)
+        .map(|it| String::from_utf8_lossy(it.as_bytes()));
+    let parse = |value: &str| {
+        let parsed = value.to_ascii_lowercase().parse();
+        parsed.map_err(|_| ServiceError::invalid(NAME, value, "true or false"))
+    };
+    value.as_deref().map(parse).transpose()
+}
+
 /// Parses the header `name`. `None` if the request does not have this header.
 ///
 /// # Errors

@@ -35,7 +35,7 @@ pub use bodies::{counted, until_sent};
 pub use grpc_server::serve_grpc;
 pub use headers::{
     POOL, SESSION, USER, bearer_of_password, claimed_user, name_and_password, parse_header,
-    statement_tags,
+    statement_tags, wants_reuse,
 };
 pub use http_server::{HttpServerOptions, serve_http};
 pub use port_server::PortServer;

@@ -12,7 +12,7 @@ use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
     Access, Front, POOL, USER, bearer_of_password, claimed_user, name_and_password, parse_header,
-    statement_tags,
+    statement_tags, wants_reuse,
 };
 use libra_proto::types::{JobId, UserName};
 use libra_service::{Caller, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError};
@@ -34,6 +34,8 @@ pub(crate) struct Call {
     pub(crate) pool: Option<PoolName>,
     /// The tags in the header `x-libra-tags`.
     pub(crate) tags: Vec<String>,
+    /// The header `x-libra-reuse`.
+    pub(crate) reuse: Option<bool>,
 }
 
 impl<S: Sync> FromRequestParts<S> for Call {
@@ -59,6 +61,7 @@ impl Call {
             caller: caller.on_behalf_of(named)?,
             pool: parse_header(headers, POOL)?,
             tags: statement_tags(headers),
+            reuse: wants_reuse(headers)?,
         })
     }
 

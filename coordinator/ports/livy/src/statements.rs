@@ -54,6 +54,7 @@ pub(crate) async fn run(
             code: body.code,
             pool: Some(call.pool(service, of_session)),
             tags: call.tags.clone(),
+            reuse: call.reuse,
             ..SubmitRequest::default()
         },
         idempotency_key: String::new(),

@@ -14,7 +14,7 @@ use libra_proto::admin::{
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
 use libra_proto::registry::{DefaultSession, TableLocks};
-use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
+use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
@@ -239,7 +239,12 @@ fn unchosen_settings(registry: &Registry) -> Vec<String> {
         && registry.default_session() == DefaultSession::Unspecified;
     let locks = registry.registry_id().and(registry.settings());
     let has_unchosen_locks = locks.is_some_and(|it| it.table_locks() == TableLocks::Unspecified);
+    let has_unchosen_reuse = registry.feature_level() >= REUSE_LEVEL
+        && registry
+            .settings()
+            .is_some_and(|it| it.reuse_results.is_none());
     let keys = [
+        (has_unchosen_reuse, "libra.results.reuse"),
         (is_unchosen, "libra.session.default"),
         (has_unchosen_locks, "libra.table-locks"),
     ];

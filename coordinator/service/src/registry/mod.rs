@@ -13,10 +13,13 @@ use async_trait::async_trait;
 use libra_actors::ports::{ChangeFeed, Feed, Proposed, RegistryPort, Retirable, SessionView};
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, EndpointRecord, NodeRecord, PoolRecord, Settings, applied, command,
+    Applied, Command, EndpointRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
+    StatementRecord, applied, command,
 };
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, SessionId};
+use libra_proto::types::{
+    EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, SessionId,
+};
 use libra_raft::registry::{Registry, SHARED_SESSION, UnderReplicatedPage};
 use libra_raft::{FeedEvent, Handle, ProposeError, ReadError};
 use libra_storage::history::History;
@@ -265,6 +268,21 @@ impl RegistryPort for RaftRegistry {
                 session.epoch == epoch.0 && session.owner_node == self.node.0
             })
         }))
+    }
+
+    fn reuse_request(&self, statement: &StatementRecord) -> Option<ReuseRequest> {
+        self.view(|registry| registry.reuse_request(statement))
+    }
+
+    fn reusable_result(
+        &self,
+        statement: &StatementRecord,
+        key: &str,
+    ) -> Option<(JobId, ResultManifest)> {
+        self.view(|registry| {
+            let source = registry.reusable_result(statement, key)?;
+            Some((JobId(source.job), source.result.clone()?))
+        })
     }
 
     fn endpoints_in_use(&self) -> Vec<String> {

@@ -153,7 +153,7 @@ impl Service {
             let message = format!("statement `{job}` is {}{why}", state.label());
             return Err(ServiceError::new(ErrorCode::StatementFailed, message));
         }
-        let reader = match &found.record.result {
+        let reader = match found.stored_result() {
             None => None,
             Some(_) if found.is_past => {
                 let message = format!(
@@ -162,11 +162,11 @@ impl Service {
                 return Err(ServiceError::new(ErrorCode::ResultExpired, message));
             }
             // After a restore from a backup, no node has the result.
-            Some(manifest) if manifest.holders.is_empty() && manifest.inline.is_empty() => {
+            Some((_, manifest)) if manifest.holders.is_empty() && manifest.inline.is_empty() => {
                 return Err(lost(job));
             }
-            Some(manifest) => {
-                let opened = self.inner.results.reader(job, manifest).await;
+            Some((stored_by, manifest)) => {
+                let opened = self.inner.results.reader(stored_by, manifest).await;
                 Some(opened.map_err(|error| unreadable(job, error))?)
             }
         };

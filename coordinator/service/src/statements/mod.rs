@@ -4,6 +4,7 @@ pub(crate) mod canonical;
 pub(crate) mod clients;
 pub(crate) mod history;
 pub(crate) mod profile;
+pub(crate) mod reuse;
 pub(crate) mod submit;
 pub(crate) mod tags;
 pub(crate) mod usage;

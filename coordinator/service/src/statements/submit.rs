@@ -298,6 +298,7 @@ impl Service {
         submission: Submission,
     ) -> Result<Submit, ServiceError> {
         let request = submission.request;
+        let reuse = self.wanted_reuse(&request);
         let pool = request.pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;
         let mode = self.mode(caller).await?;
@@ -369,6 +370,7 @@ impl Service {
             },
             credential: caller.credential(),
             access: Some(Box::new(self.statement_access(caller))),
+            reuse,
             ..Submit::default()
         };
         if !is_client && mode != Mode::Isolated {

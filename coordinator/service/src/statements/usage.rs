@@ -8,7 +8,7 @@ use libra_storage::history::{NamedUsage, UsageBy, UsageReport};
 use crate::{Caller, Service, ServiceError};
 
 /// What a statement has consumed so far, as counted by Libra's plug-in in Spark.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MeasuredUsage {
     pub usage: Usage,
     /// Whether tasks of the statement still run. They can outlive the statement.
@@ -36,6 +36,7 @@ impl Service {
                 core_wait_ms: operation.core_wait_ms,
                 preempted_tasks: operation.preempted_tasks,
                 preempted_core_ms: operation.preempted_core_ms,
+                ..Usage::default()
             },
             has_tasks: operation.running_tasks > 0,
         };

@@ -51,8 +51,8 @@ impl Service {
         let running = records.into_iter();
         let running = running.filter(|it| it.state() == StatementState::Running);
         let running = running.filter_map(|record| {
-            let waiting_for = self
-                .waiting_for_table(registry, record)
+            let waiting_for = waiting_after_skip(record)
+                .or_else(|| self.waiting_for_table(registry, record))
                 .or_else(|| self.waiting_for_ended(registry, record))
                 .or_else(|| self.waiting_for_core(registry, record))?;
             Some((JobId(record.job), waiting_for))
@@ -161,6 +161,19 @@ impl BackgroundService {
     pub fn statements_waiting_for_core(&self) -> BTreeMap<String, u64> {
         self.view(|registry| self.count_core_waits(registry))
     }
+}
+
+/// What a query waits for after Spark has skipped it. The equal query is not named, because it may be another user's.
+fn waiting_after_skip(statement: &StatementRecord) -> Option<WaitingFor> {
+    let (reason, ahead) = match statement.followed_job() {
+        Some(_) => (WaitReason::EqualQuery, 1),
+        None => (WaitReason::Slot, 0),
+    };
+    statement.waits_after_skip().then(|| WaitingFor {
+        reason: reason.into(),
+        ahead,
+        ..WaitingFor::default()
+    })
 }
 
 /// If a queued statement waits for a slot that ended statements still hold, adds their ids to `waiting_for`.

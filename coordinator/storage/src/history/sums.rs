@@ -20,7 +20,7 @@ const DAYS_KEPT: u64 = 397;
 const MAX_TAGS: u64 = 1_000;
 
 /// SQL that creates the tables. Versions of Libra that do not know these tables can still use the file.
-/// `core_wait_sums` is a table of its own, because older builds could not write to a `usage_sums` with more columns.
+/// `more_usage_sums` is a table of its own, because older builds could not write to a `usage_sums` with more columns.
 pub(super) const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS counted_days (
         day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
@@ -29,17 +29,17 @@ pub(super) const TABLES: &str = "
         core_ms INTEGER NOT NULL, read_bytes INTEGER NOT NULL, written_bytes INTEGER NOT NULL,
         shuffle_bytes INTEGER NOT NULL, spill_bytes INTEGER NOT NULL, tasks INTEGER NOT NULL,
         failed_tasks INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS core_wait_sums (
+    CREATE TABLE IF NOT EXISTS more_usage_sums (
         day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, core_wait_ms INTEGER NOT NULL,
-        preempted_tasks INTEGER NOT NULL, preempted_core_ms INTEGER NOT NULL,
-        PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
+        preempted_tasks INTEGER NOT NULL, preempted_core_ms INTEGER NOT NULL, reused_results INTEGER NOT NULL,
+        saved_core_ms INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
 
-const ALL_SUMS: &str = "usage_sums NATURAL LEFT JOIN core_wait_sums";
+const ALL_SUMS: &str = "usage_sums NATURAL LEFT JOIN more_usage_sums";
 
-const ADD_CORE_WAITS: &str = "
-    INSERT INTO core_wait_sums VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
+const ADD_MORE: &str = "
+    INSERT INTO more_usage_sums VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
     ON CONFLICT DO UPDATE SET core_wait_ms = core_wait_ms + ?5, preempted_tasks = preempted_tasks + ?6,
-        preempted_core_ms = preempted_core_ms + ?7";
+        preempted_core_ms = preempted_core_ms + ?7, reused_results = reused_results + ?8, saved_core_ms = saved_core_ms + ?9";
 
 const ADD: &str = "
     INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12
@@ -53,7 +53,8 @@ const ADD: &str = "
 /// The columns for [`sum_of`].
 const SUMS: &str = "sum(statements), sum(core_ms), sum(read_bytes), sum(written_bytes), sum(shuffle_bytes), \
                     sum(spill_bytes), sum(tasks), sum(failed_tasks), ifnull(sum(core_wait_ms), 0), \
-                    ifnull(sum(preempted_tasks), 0), ifnull(sum(preempted_core_ms), 0)";
+                    ifnull(sum(preempted_tasks), 0), ifnull(sum(preempted_core_ms), 0), \
+                    ifnull(sum(reused_results), 0), ifnull(sum(saved_core_ms), 0)";
 
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,6 +177,8 @@ fn sum(a: Usage, b: Usage) -> Usage {
         core_wait_ms: a.core_wait_ms.saturating_add(b.core_wait_ms),
         preempted_tasks: a.preempted_tasks.saturating_add(b.preempted_tasks),
         preempted_core_ms: a.preempted_core_ms.saturating_add(b.preempted_core_ms),
+        reused_results: a.reused_results.saturating_add(b.reused_results),
+        saved_core_ms: a.saved_core_ms.saturating_add(b.saved_core_ms),
     }
 }
 
@@ -196,18 +199,20 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
         usage.failed_tasks,
         MAX_TAGS,
     ])?;
-    if added > 0 && (usage.core_wait_ms > 0 || usage.preempted_tasks > 0) {
-        transaction
-            .prepare_cached(ADD_CORE_WAITS)?
-            .execute(params![
-                day,
-                sum.user,
-                sum.pool,
-                sum.tag,
-                usage.core_wait_ms,
-                usage.preempted_tasks,
-                usage.preempted_core_ms
-            ])?;
+    if added > 0
+        && (usage.core_wait_ms > 0 || usage.preempted_tasks > 0 || usage.reused_results > 0)
+    {
+        transaction.prepare_cached(ADD_MORE)?.execute(params![
+            day,
+            sum.user,
+            sum.pool,
+            sum.tag,
+            usage.core_wait_ms,
+            usage.preempted_tasks,
+            usage.preempted_core_ms,
+            usage.reused_results,
+            usage.saved_core_ms
+        ])?;
     }
     Ok(())
 }
@@ -264,7 +269,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
         return Ok(());
     }
     transaction.execute("DELETE FROM usage_sums WHERE day = ?1", [day])?;
-    transaction.execute("DELETE FROM core_wait_sums WHERE day = ?1", [day])?;
+    transaction.execute("DELETE FROM more_usage_sums WHERE day = ?1", [day])?;
     transaction.execute(
         "INSERT OR REPLACE INTO counted_days VALUES (?1, ?2, ?3, TRUE)",
         [day, theirs.0, theirs.1],
@@ -278,7 +283,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "core_wait_sums", "counted_days"] {
+    for table in ["usage_sums", "more_usage_sums", "counted_days"] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }
@@ -298,6 +303,8 @@ fn sum_of(row: &Row<'_>) -> rusqlite::Result<(u64, Usage)> {
         core_wait_ms: row.get(8)?,
         preempted_tasks: row.get(9)?,
         preempted_core_ms: row.get(10)?,
+        reused_results: row.get(11)?,
+        saved_core_ms: row.get(12)?,
     };
     Ok((row.get(0)?, usage))
 }

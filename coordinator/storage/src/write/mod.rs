@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use libra_actors::ports::{ReplicationOptions, ResultStorePort, ResultWriter, StoreError};
+use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId};
 
 use crate::replicate::EarlierResponses;
@@ -54,6 +55,10 @@ impl ResultStorePort for ResultStore {
         let target = target(self, job, epoch, copying);
         let writer = Writer::open(self.clone(), target, copying, earlier).await?;
         Ok(Box::new(writer))
+    }
+
+    async fn can_read(&self, job: JobId, manifest: &ResultManifest) -> bool {
+        self.reader(job, manifest).await.is_ok()
     }
 }
 

@@ -30,6 +30,14 @@ impl End {
         }
     }
 
+    pub(super) fn succeeded(result: Option<ResultManifest>) -> Self {
+        Self {
+            state: StatementState::Succeeded,
+            result,
+            error: None,
+        }
+    }
+
     pub(super) fn cancelled() -> Self {
         Self {
             state: StatementState::Cancelled,
@@ -61,6 +69,13 @@ impl Step<'_> {
         if let Some(change) = &command.session_state {
             let session = statement.session_id.clone();
             self.change_session_state(&session, change);
+        }
+        if let Some(report) = command
+            .reuse
+            .as_ref()
+            .filter(|_| end.state == StatementState::Succeeded)
+        {
+            self.record_key(job, report);
         }
         self.end_in_epoch(command.epoch, job, end);
         if command.needs_cleanup {
@@ -95,6 +110,9 @@ impl Step<'_> {
             statement.waits_for_turn = false;
             statement.waits_for_earlier = false;
             statement.access = None;
+            if let Some(reuse) = statement.reuse.as_mut().filter(|it| it.followed_job != 0) {
+                (reuse.followed_job, reuse.key) = Default::default();
+            }
         });
         self.registry
             .amend_session(&id, |session| session.last_activity_ms = now);
@@ -102,6 +120,7 @@ impl Step<'_> {
         self.session_changed(&id);
         self.emit_end(epoch, job);
         self.release_next(&id);
+        self.release_followers(job);
         if has_run_again {
             self.update_turns();
         }
@@ -181,7 +200,7 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Removes the ended statements, batches and sessions that the command names. A statement stays while it has a clean-up,
+    /// Removes the ended statements, batches and sessions that the command names. A statement stays while it is in use,
     /// and a session stays while it has statements.
     pub(super) fn retire(&mut self, command: &Retire) -> Outcome {
         let mut changed = false;
@@ -189,8 +208,7 @@ impl Step<'_> {
             let Ok(statement) = self.statement(job) else {
                 continue;
             };
-            let in_use = self.registry.records.cleanups.contains_key(&job);
-            if statement.state().has_ended() && !in_use {
+            if statement.state().has_ended() && !self.registry.is_in_use(job) {
                 let id = statement.session_id.clone();
                 self.registry.remove_statement(job);
                 self.statement_changed(job, &id);
@@ -228,11 +246,7 @@ fn with_own_buffer(result: ResultManifest) -> ResultManifest {
 /// cases: a user has cancelled the statement, the statement has exceeded a limit, or Spark has interrupted it on its own.
 fn end_of(statement: &StatementRecord, command: &Finish) -> Result<End, Rejection> {
     match command.state() {
-        StatementState::Succeeded => Ok(End {
-            state: StatementState::Succeeded,
-            result: command.result.clone(),
-            error: None,
-        }),
+        StatementState::Succeeded => Ok(End::succeeded(command.result.clone())),
         StatementState::Failed => {
             let error = command.error.clone().ok_or_else(|| malformed("error"))?;
             Ok(End {

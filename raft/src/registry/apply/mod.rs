@@ -21,6 +21,7 @@ mod pools;
 mod replicas;
 mod requests;
 mod restore;
+mod reuse;
 mod session_state;
 mod sessions;
 mod settings;
@@ -241,6 +242,7 @@ impl Step<'_> {
             Kind::PutCopies(command) => self.put_copies(command),
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
+            Kind::ReportReuse(command) => self.report_reuse(command),
             Kind::FreeLocks(command) => self.free_locks(command),
         }
     }

@@ -207,6 +207,7 @@ impl Step<'_> {
                 statement.spark_session_id.clear();
             });
             self.statement_changed(job, &command.session_id);
+            self.release_followers(job);
         }
         self.update_turns();
     }

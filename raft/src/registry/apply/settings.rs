@@ -4,6 +4,7 @@ use libra_proto::events::{SettingsChanged, event};
 use libra_proto::registry::{
     DefaultSession, Mode, PutSettings, RejectionCode, Settings, TableLocks, applied,
 };
+use libra_proto::types::REUSE_LEVEL;
 
 use super::{Outcome, Step, malformed};
 use crate::registry::error::over_limit;
@@ -41,6 +42,9 @@ impl Step<'_> {
         }
         if self.registry.registry_id().is_none() {
             settings.set_table_locks(TableLocks::Unspecified);
+        }
+        if self.registry.feature_level() < REUSE_LEVEL {
+            settings.reuse_results = None;
         }
         self.registry.records.settings = Some(settings);
         if let Some(chosen) = &command.chosen {

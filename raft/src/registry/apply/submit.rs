@@ -363,6 +363,7 @@ impl Step<'_> {
                 .clone()
                 .filter(|_| command.forwarded.is_none()),
             waits_for_earlier: state == StatementState::Queued && self.waits_for_earlier(command),
+            reuse: self.new_reuse(command),
             ..StatementRecord::default()
         }
     }

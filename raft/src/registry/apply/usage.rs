@@ -21,10 +21,20 @@ impl Step<'_> {
                 continue;
             }
             let id = statement.session_id.clone();
-            let usage = self.usage_at_present_level(entry.usage);
+            let mut usage = self.usage_at_present_level(entry.usage);
+            let mut reads = entry.reads.clone();
+            if let Some(source) = self.registry.result_source(statement) {
+                let usage = usage.get_or_insert_default();
+                usage.reused_results = 1;
+                usage.saved_core_ms = source.usage.unwrap_or_default().core_ms;
+                if reads.is_empty() {
+                    // Spark forgets a skipped query while it waits for a long one. Both read the same tables.
+                    reads.clone_from(&source.reads);
+                }
+            }
             self.registry.update_statement(job, |statement| {
                 statement.usage = usage;
-                statement.reads.clone_from(&entry.reads);
+                statement.reads = reads;
                 statement.writes.clone_from(&entry.writes);
                 statement.usage_at_ms = at_ms;
             });

@@ -192,6 +192,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         uploaded_bytes: 0,
         default_session: 0,
         table_locks: 0,
+        reuse_results: None,
     }
 }
 

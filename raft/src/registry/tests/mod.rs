@@ -32,6 +32,7 @@ mod requests;
 mod reserves;
 mod restores;
 mod retention;
+mod reuse;
 mod session_states;
 mod sessions;
 mod sharing;

@@ -1,4 +1,4 @@
-//! Shows that the generator finds faults: three that users have reported are put back into a copy of the plug-in.
+//! Shows that the generator finds faults: they are put into a copy of the plug-in. Users have reported the first three.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +20,7 @@ struct Fault {
     edits: &'static [[&'static str; 3]],
 }
 
-const FAULTS: [Fault; 3] = [
+const FAULTS: [Fault; 4] = [
     Fault {
         name: "an OVERWRITE empties its table",
         found_by: Check::Writes,
@@ -58,15 +58,21 @@ const FAULTS: [Fault; 3] = [
             ],
         ],
     },
+    Fault {
+        name: "a result key without the list of files misses the write of another program",
+        found_by: Check::Reuse,
+        shown_with: "program.",
+        edits: &[["reuse/TableStates.java", "files.forEach(digest::add);", ""]],
+    },
 ];
 
 /// Runs each check until its first difference, at most as long as in a full run.
-pub(super) async fn find_each(seed: u64, report: &mut Report) -> Result<()> {
+pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let jar = folder.path().join("libra-spark.jar");
     build_with_faults(folder.path(), &jar)?;
     let mut servers = Servers::start(false, Some(&jar), false).await?;
-    for fault in &FAULTS {
+    for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
         let (counted, count, _) = fault.found_by.size();
         let arguments = format!("--seed {seed} --count {count} --first-difference");
         let outcome = servers.run(fault.found_by, &arguments).await?;

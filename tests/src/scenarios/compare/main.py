@@ -15,11 +15,12 @@ import warnings
 
 from moves import Moves
 from reads import Reads
+from reuse import Reuse
 from rights import Rights
 from steps import Setup
 from writes import Pairs, Writes
 
-CHECKS = {"writes": Writes, "pairs": Pairs, "reads": Reads, "moves": Moves, "rights": Rights}
+CHECKS = {"writes": Writes, "pairs": Pairs, "reads": Reads, "moves": Moves, "rights": Rights, "reuse": Reuse}
 # Shrinking runs a sequence many times. It ends after this time with the shortest sequence so far.
 SHRINK_SECONDS = 90
 

@@ -8,6 +8,7 @@
 //! | writes, pairs | Spark without the plug-in | `writes.py` |
 //! | reads | a Spark server that remembers nothing | `reads.py` |
 //! | rights | Libra with rights off | `rights.py` |
+//! | reuse | the same query, run again | `reuse.py` |
 //! | moves | a session that has not moved | `moves.py` |
 //!
 //! **Invariant:** only the differences in `deploy/docs/differences.md` are tolerated.
@@ -50,8 +51,8 @@ pub(super) struct Compare {
     /// The number of the first sequence. With the seed, it repeats a sequence that a run has printed.
     #[arg(long, default_value_t = 0)]
     sequence: u32,
-    /// Puts three faults of earlier releases back into the plug-in. The run passes if each is found.
-    #[arg(long, conflicts_with = "only")]
+    /// Puts faults into the plug-in, most of them from earlier releases. The run passes if each is found.
+    #[arg(long)]
     with_old_faults: bool,
     /// Keeps the tables on s3a, and draws Delta and Iceberg too. Needs what `tests/lake.sh` installs.
     #[arg(long, conflicts_with = "with_old_faults")]
@@ -64,6 +65,7 @@ enum Check {
     Pairs,
     Reads,
     Rights,
+    Reuse,
     Moves,
 }
 
@@ -75,6 +77,7 @@ impl Check {
             Self::Pairs => ("pairs of writes at once", 100, 10),
             Self::Reads => ("reads", 1_000, 15),
             Self::Rights => ("statements under rights", 1_000, 10),
+            Self::Reuse => ("queries with reuse", 5_000, 10),
             Self::Moves => ("moves", 300, 15),
         }
     }
@@ -89,11 +92,11 @@ struct Outcome {
 
 impl Scenario for Compare {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        if self.with_old_faults {
-            return faults::find_each(options.seed, report).await;
-        }
         let mut checks = Check::value_variants().to_vec();
         checks.retain(|check| self.only.is_empty() || self.only.contains(check));
+        if self.with_old_faults {
+            return faults::find_each(options.seed, &checks, report).await;
+        }
         let count =
             |check: Check| (check.size().1 * options.count(WRITES, WRITES)).div_ceil(WRITES);
         // Each seed has one value of `allWritersUsePlugin`. A full run takes the next seed too, and so has both.
@@ -119,6 +122,12 @@ impl Scenario for Compare {
         }
         for &check in &checks {
             report.require(check.size().0, options.pick(1, count(check)));
+        }
+        if !options.short && checks.contains(&Check::Reuse) {
+            report.require(
+                "reused results",
+                report.count(Check::Reuse.size().0).div_ceil(3),
+            );
         }
         let resets = report.count("moves that ended in a reset");
         if !options.short && 100 * resets > MAX_RESETS_IN_PERCENT * report.count("moves") {
@@ -228,7 +237,7 @@ impl Servers {
         let endpoints = self.with_plugin.each_ref().map(SparkServer::endpoint);
         // Servers that share tables must be in one cluster.
         let remotes = match check {
-            Check::Pairs | Check::Reads => vec![endpoints.join(",")],
+            Check::Pairs | Check::Reads | Check::Reuse => vec![endpoints.join(",")],
             Check::Writes | Check::Rights | Check::Moves => endpoints.into(),
         };
         for remote in remotes {
@@ -240,6 +249,7 @@ impl Servers {
             let tokens: Value = tokens_of_users(&node, ADMIN_TOKEN).await?.parse()?;
             nodes.push(json!({
                 "spark": remote,
+                "rest": node.api.base(),
                 "connect": format!("127.0.0.1:{}", node.connect()),
                 "grpc": format!("127.0.0.1:{}", node.grpc()),
                 "tokens": tokens,

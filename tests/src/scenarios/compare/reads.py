@@ -29,7 +29,7 @@ class Reads:
         # What each user can read, beside the tables.
         sources = {user: [] for user in USERS}
         for _ in range(dice.randint(8, 14)):
-            steps.append(self.draw_write(dice, statements))
+            steps.append(draw_write(self.setup, dice, statements, USERS))
             if not statements.tables:
                 continue
             statements.user = dice.choice(USERS)
@@ -39,17 +39,6 @@ class Reads:
                 tables = [f'{user}.table("{name}")' for name in statements.tables]
                 steps.append(Step(f"{dice.choice(tables + sources[user] * 2)}.collect()", "read"))
         return steps
-
-    def draw_write(self, dice, statements):
-        statements.user = dice.choice([*USERS, *USERS, "program"])
-        step = statements.write()
-        if statements.user != "program" or not self.setup.all_writers_use_plugin:
-            return step
-        if re.search("DROP TABLE|RENAME TO", step.code):
-            # Nobody can refresh a table that is gone.
-            return Step(step.code.replace("program.", "alice."), step.kind)
-        # The documents ask for this after a write of another program.
-        return Step(f"{step.code}  # then REFRESH TABLE of each table", "write of a program")
 
     def draw_memory(self, dice, statements, sources):
         """A step after which a session or a server remembers something about a table."""
@@ -96,8 +85,7 @@ class Reads:
                 if step.kind.startswith("definition of ") and not isinstance(outcome, Failure):
                     definitions[user, step.kind.split()[-1]] = (step.code, layout(schema, oracle))
                 if step.kind == "write of a program":
-                    for table in program.sql("SHOW TABLES").filter("NOT isTemporary").collect():
-                        schema.run(f'alice.sql("REFRESH TABLE `{table.tableName}`")', names)
+                    refresh_all(schema, names, "alice")
                 continue
             name = next((it for it in TEMPORARY if it in step.code), None)
             if name and (user, name) not in definitions:
@@ -120,6 +108,24 @@ class Reads:
                 kind = f"{describe(found)} of a read in place of {describe(wanted)}"
                 return differing(index, kind, oracle=wanted, Libra=found)
         return None
+
+
+def draw_write(setup, dice, statements, users):
+    """A write of one of these users, or of `program`."""
+    statements.user = dice.choice([*users, *users, "program"])
+    step = statements.write()
+    if statements.user != "program" or not setup.all_writers_use_plugin:
+        return step
+    if re.search("DROP TABLE|RENAME TO", step.code):
+        # Nobody can refresh a table that is gone.
+        return Step(step.code.replace("program.", f"{users[0]}."), step.kind)
+    # The documents ask for this after a write of another program.
+    return Step(f"{step.code}  # then REFRESH TABLE of each table", "write of a program")
+
+
+def refresh_all(schema, names, user):
+    for table in names["program"].sql("SHOW TABLES").filter("NOT isTemporary").collect():
+        schema.run(f'{user}.sql("REFRESH TABLE `{table.tableName}`")', names)
 
 
 def is_defined(code, names):

@@ -111,6 +111,7 @@ class Setup:
 class Node:
     program: str
     spark: str
+    rest: str
     connect: str
     grpc: str
     # By user. `admin` is an administrator.

@@ -30,7 +30,7 @@ fn with_logins(node: LibraBuilder) -> LibraBuilder {
 }
 
 /// Returns the node, and the tokens of the script's users.
-async fn run_with_rights(
+pub(crate) async fn run_with_rights(
     node: LibraBuilder,
     script: &str,
     arguments: &[&str],

@@ -19,6 +19,7 @@ pub mod partitions;
 pub mod queue;
 pub mod report;
 pub mod reserves;
+pub mod reuse;
 pub mod security;
 pub mod spark;
 

@@ -70,6 +70,7 @@ def under_load(kinds, cores, side, count):
         cancel_all()
 
 
+run("SET spark.libra.reuseResults = false")
 run("CREATE TABLE written (n INT) USING parquet")
 spark.udf.register("in_python", lambda id: id + sum(range(5_000)), LongType())
 kinds = [(text, rows_for_long_tasks(text, rows)) for text, rows in LONG.items()]

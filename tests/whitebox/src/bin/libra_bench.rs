@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
     applications, batches, big, cluster, connect, failover, flight, flood, history, idle, limits,
-    partitions, queue, reserves, security, spark,
+    partitions, queue, reserves, reuse, security, spark,
 };
 use tokio::runtime::Builder;
 
@@ -39,6 +39,8 @@ enum Benchmark {
     Failover(failover::Options),
     /// Short queries while long tasks hold all cores, with and without reserves.
     Reserves(reserves::Options),
+    /// A dashboard with and without the reuse of results, and on Spark's Thrift Server.
+    Reuse(reuse::Options),
     /// Arrow Flight SQL and REST in turn, on one real server.
     Flight(flight::Options),
     /// What others notice of one user who takes all they can get, on the stub.
@@ -93,6 +95,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Cluster(options) => cluster::run(options).boxed_local(),
         Benchmark::Connect(options) => connect::run(options).boxed_local(),
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
+        Benchmark::Reuse(options) => reuse::run(options).boxed_local(),
         Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
         Benchmark::Flight(options) => flight::run(options).boxed_local(),
         Benchmark::Flood(options) => flood::run(options).boxed_local(),

@@ -96,6 +96,7 @@ pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool runs as many statements as it may",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",
+        WaitReason::EqualQuery => "an equal query runs, and this one will get its result",
         WaitReason::PoolPaused => "an administrator has paused its pool",
         WaitReason::SessionStarting => "its session is starting",
         WaitReason::SparkUnreachable if !waiting_for.message.is_empty() => {

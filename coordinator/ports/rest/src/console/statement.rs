@@ -82,7 +82,14 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         }
         (progress(&statement, others, sees_all))
         @if let Some(error) = &record.error { (failure(error)) }
-        @if record.started_at_ms != 0 { (profile::section(statement.job(), profile.as_ref())) }
+        @if view.reused.is_some() {
+            p #reuse {
+                "Spark did not run this query. It got the result of "
+                @if let Some(job) = &view.reused_from { a href={ "/statements/" (job) } { (job) } } @else { "an equal query" }
+                ", because nothing that it reads has changed."
+                @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
+            }
+        } @else if record.started_at_ms != 0 && !record.waits_after_skip() { (profile::section(statement.job(), profile.as_ref())) }
         (text(&record.code, record.error.as_ref()))
         @if let Some(result) = &view.result {
             section #result {
@@ -91,6 +98,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
                 @else if may_change { (table(statement.job(), result)) } @else { p.muted { "Only its user can read the result." } }
             }
         }
+        @if let Some(reason) = &view.not_reused { p.muted #reuse { "Not reused: " (reason) "." } }
         @if let Some(usage) = &statement.usage { (consumed(usage)) }
         (tables(&statement.record))
         (about(&visit, &statement).await)

@@ -38,6 +38,7 @@ fn failed(code: &str) -> StatementSnapshot {
         is_spark_busy: false,
         usage: None,
         is_past: false,
+        reused_result: None,
     }
 }
 

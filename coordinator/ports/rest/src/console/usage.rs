@@ -7,6 +7,7 @@ use axum::response::Response;
 use chrono::{DateTime, Datelike as _, Months, NaiveDate, Utc};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
+use libra_service::ReuseSummary;
 use libra_storage::history::NamedUsage;
 use maud::{Markup, html};
 
@@ -29,6 +30,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let word = word.map_or("", |(word, _)| *word);
     let service = visit.api.service();
     let usage = service.usage(&visit.caller, by, period_ms).await?;
+    let summary = service.reuse_summary(&visit.caller).await?;
     let today = DateTime::<Utc>::from(SystemTime::now()).date_naive();
     let content = html! {
         h1 { "Usage" }
@@ -54,6 +56,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             "A statement counts some seconds after its end. Libra's plug-in in Spark measures it. "
             a href={ "/usage.csv" (with_parameters(uri, &[])) } download="usage.csv" { "Download as CSV" }
         }
+        (reuse(&summary))
     };
     Ok(visit.page("Usage", "/usage", &content))
 }
@@ -74,7 +77,7 @@ fn table(by: &str, sums: &[NamedUsage]) -> Markup {
                 (head(&[
                     ("Name", ""), ("Share of the core time", "wide"), ("Core time", "number"), ("Read", "number"),
                     ("Written", "number"), ("Shuffled", "number"), ("Spilled", "number"), ("Tasks", "number"),
-                    ("Failed tasks", "number"), ("Statements", "number"),
+                    ("Failed tasks", "number"), ("Statements", "number"), ("Reused", "number"),
                 ]))
                 tbody {
                     @for NamedUsage { name, statements, usage } in sums {
@@ -90,6 +93,32 @@ fn table(by: &str, sums: &[NamedUsage]) -> Markup {
                             td.number { (usage.tasks) }
                             td.number { (usage.failed_tasks) }
                             td.number { (statements) }
+                            td.number { (usage.reused_results) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// What the reuse of results has saved lately, and what prevents it most often.
+fn reuse(summary: &ReuseSummary) -> Markup {
+    let share = percent(summary.reused, summary.queries);
+    html! {
+        section.about #reuse {
+            h2 { "Reuse of results " span.muted { "in the latest " (summary.queries) " queries" } }
+            @if !summary.is_on { p { "Reuse is off. The setting " code { "results.reuse" } " switches it on." } }
+            (facts(&[
+                ("Got an earlier result", html! { (summary.reused) (format!(" ({share:.0} %)")) }),
+                ("Core time saved", html! { (duration(summary.saved_core_ms)) }),
+            ]))
+            @if !summary.refusals.is_empty() {
+                table {
+                    (head(&[("Not reused, because", "wide"), ("Queries", "number")]))
+                    tbody {
+                        @for (reason, count) in summary.refusals.iter().take(10) {
+                            tr { td.wide { (reason) } td.number { (count) } }
                         }
                     }
                 }

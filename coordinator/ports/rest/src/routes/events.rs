@@ -305,7 +305,7 @@ impl EventStream {
 }
 
 fn is_reconnecting(snapshot: &StatementSnapshot) -> bool {
-    let reconnects = snapshot.live.reconnecting || snapshot.record.waits_again;
+    let reconnects = snapshot.is_reconnecting();
     reconnects && snapshot.record.state() == StatementState::Running
 }
 

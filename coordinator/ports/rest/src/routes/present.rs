@@ -46,10 +46,13 @@ pub(crate) fn statement(
     view.session_id = caller.name_of_session(&view.session_id).to_owned();
     if snapshot.record.state() == StatementState::Running {
         view.progress = snapshot.live.progress;
-        let reconnects = snapshot.live.reconnecting || snapshot.record.waits_again;
+        let reconnects = snapshot.is_reconnecting();
         view.reconnecting = reconnects.then_some(true);
     }
     view.waiting_for = snapshot.waiting_for.clone().map(WaitingFor::from);
+    view.reused_from = caller
+        .visible_source(&snapshot.record)
+        .map(|job| job.to_string());
     view.spark_busy = snapshot.is_spark_busy.then_some(true);
     view.usage = snapshot.usage.map(Usage::from);
     view.result = snapshot.result_summary()?.map(|summary| StatementResult {

@@ -61,6 +61,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("Idempotency-Key" = Option<String>, Header, description =
             "A unique key of your choice: requests with the same key take effect once"),
         ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
+        ("X-Libra-Reuse" = Option<bool>, Header, description = "`false`: Spark runs the query, even if Libra has its result"),
         ("X-Libra-Client-Session" = Option<String>, Header, pattern = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", description =
             "A UUID that your program has chosen: its statements run in a Spark session of their own, instead of in the \
              session of the path. The answer names that session; close it at the end"),
@@ -116,7 +117,13 @@ fn submission(
     let user = super::sessions::user(head, body.value.user.clone())?;
     let submission = Submission {
         session,
-        request: body.value,
+        request: SubmitRequest {
+            reuse: body
+                .value
+                .reuse
+                .or(libra_front::wants_reuse(head.headers())?),
+            ..body.value
+        },
         idempotency_key: key.map(|key| format!("{path}\n{key}")).unwrap_or_default(),
         body_hash: hash.unwrap_or_default(),
         source: headers::source(head.headers()),

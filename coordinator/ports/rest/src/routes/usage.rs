@@ -29,7 +29,7 @@ pub(crate) const BY: [(&str, UsageBy); 3] = [
     ("tag", UsageBy::Tag),
 ];
 /// The header line of the CSV. The names are those of the JSON fields.
-const CSV_HEADER: [&str; 12] = [
+const CSV_HEADER: [&str; 14] = [
     "name",
     "statements",
     "coreSeconds",
@@ -42,6 +42,8 @@ const CSV_HEADER: [&str; 12] = [
     "coreWaitSeconds",
     "preemptedTasks",
     "preemptedCoreSeconds",
+    "reusedResults",
+    "savedCoreSeconds",
 ];
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -106,6 +108,8 @@ fn view(sum: NamedUsage) -> UsageSum {
         name: sum.name,
         statements: sum.statements,
         usage: sum.usage.into(),
+        reused_results: sum.usage.reused_results,
+        saved_core_seconds: sum.usage.saved_core_ms as f64 / 1_000.0,
     }
 }
 
@@ -116,7 +120,13 @@ fn csv(usage: &[UsageSum]) -> csv::Result<Vec<u8>> {
         .from_writer(Vec::new());
     writer.write_record(CSV_HEADER)?;
     for sum in usage {
-        writer.serialize((&sum.name, sum.statements, sum.usage))?;
+        writer.serialize((
+            &sum.name,
+            sum.statements,
+            sum.usage,
+            sum.reused_results,
+            sum.saved_core_seconds,
+        ))?;
     }
     writer
         .into_inner()

@@ -6,18 +6,28 @@ use libra_proto::admin::{LockState, PromiseState};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
+/// The settings that an upgrade does not change: key, finding and cure.
+const AS_BEFORE_UPGRADE: [(&str, &str, &str); 2] = [
+    (
+        "libra.table-locks",
+        "table-locks is files, as before the upgrade: writes need access outside of their tables, and more requests",
+        "when all Spark servers have the new plug-in: libra admin settings set table-locks registry",
+    ),
+    (
+        "libra.results.reuse",
+        "results.reuse is false, as before the upgrade: Spark computes equal queries again and again",
+        "libra admin settings set results.reuse true (or false, to keep it so)",
+    ),
+];
+
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     promises(facts, findings);
     stuck_locks(facts, findings);
-    let mut unchosen = facts.diagnosed().flat_map(|(_, it)| &it.unchosen_settings);
-    if unchosen.any(|key| key == "libra.table-locks") {
-        findings.add(
-            Check::Settings,
-            Severity::Note,
-            None,
-            "table-locks is files, as before the upgrade: writes need access outside of their tables, and more requests",
-            "when all Spark servers have the new plug-in: libra admin settings set table-locks registry",
-        );
+    for (key, finding, cure) in AS_BEFORE_UPGRADE {
+        let mut unchosen = facts.diagnosed().flat_map(|(_, it)| &it.unchosen_settings);
+        if unchosen.any(|it| it == key) {
+            findings.add(Check::Settings, Severity::Note, None, finding, cure);
+        }
     }
 }
 

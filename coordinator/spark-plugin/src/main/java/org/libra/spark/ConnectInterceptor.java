@@ -9,6 +9,7 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.calls.PushedPoolsAndRights;
 import org.libra.spark.cancel.CancellableWrite;
@@ -169,6 +170,7 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
+        ResultReuse.onRequest(message, headers, pool);
         super.onMessage(message);
       }
 

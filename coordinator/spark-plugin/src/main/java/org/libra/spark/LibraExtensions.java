@@ -7,6 +7,7 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
+import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
@@ -104,6 +105,8 @@ final class LibraExtensions {
         session -> new RegisterCancellableWrites.BeforeExecution());
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(extensions);
+    // This comes last, because a result key describes the plan that the rules above have made.
+    ResultReuse.install(extensions);
   }
 
   /**

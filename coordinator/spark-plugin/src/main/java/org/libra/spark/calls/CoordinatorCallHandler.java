@@ -6,6 +6,7 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
+import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
@@ -126,6 +127,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
       case Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX ->
           Json.write(CancellableWrite.markCancelledAndGetStatus(argument));
+      case Protocol.REUSE_KEY_PREFIX -> Json.write(ResultReuse.reportFor(argument));
       case Protocol.MISSING_RIGHTS_KEY -> Json.write(OperationTracker.takeMissingRights());
       case Protocol.SESSION_CHANGES_KEY_PREFIX ->
           SessionStates.changesAsJson(Json.read(argument, SessionMessages.ChangesRequest.class));

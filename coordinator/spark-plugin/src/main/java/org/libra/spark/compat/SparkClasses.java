@@ -143,6 +143,13 @@ public final class SparkClasses {
 
   private SparkClasses() {}
 
+  /** Returns whether the class is part of Spark or Scala, and not of a table format or a user. */
+  public static boolean isBuiltIn(Class<?> type) {
+    String name = type.getName();
+    return name.startsWith("scala.")
+        || (name.startsWith("org.apache.spark.") && !name.startsWith(TableFormats.DELTA));
+  }
+
   /** Returns whether a node with this name is a script or an EXECUTE IMMEDIATE. */
   public static boolean isScriptOrExecuteImmediate(String node) {
     return node.equals(SCRIPT) || node.contains(EXECUTE_IMMEDIATE_PART);

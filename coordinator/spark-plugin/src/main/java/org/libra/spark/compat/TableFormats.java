@@ -4,6 +4,7 @@ import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -78,6 +79,29 @@ public final class TableFormats {
   }
 
   /**
+   * Returns the id, the metadata file and the snapshot of the Iceberg table that a scan would read.
+   * Returns "" for Iceberg's metadata tables and change logs, and for other formats.
+   */
+  public static String icebergSnapshotVersion(Table table) {
+    if (!table.getClass().getName().equals(ICEBERG + "spark.source.SparkTable")) {
+      return "";
+    }
+    Object base = callGetterChain(table, "table");
+    if (isIcebergMetadataTable(base)) {
+      return "";
+    }
+    Object metadata = callGetterChain(base, "operations", "current");
+    return callGetterChain(metadata, "uuid")
+        + " " + callGetterChain(metadata, "metadataFileLocation")
+        + " " + callGetterChain(table, "snapshotId");
+  }
+
+  private static boolean isIcebergMetadataTable(Object table) {
+    return Stream.<Class<?>>iterate(table.getClass(), type -> type != null, Class::getSuperclass)
+        .anyMatch(type -> type.getName().equals(ICEBERG + "BaseMetadataTable"));
+  }
+
+  /**
    * An Iceberg table.
    *
    * @param name the full name, with dots and without quotes
@@ -96,11 +120,9 @@ public final class TableFormats {
         table.getClass().getSimpleName().equals("SparkChangelogTable")
             ? privateField(table, "table")
             : callGetterChain(table, "table");
-    for (Class<?> type = base.getClass(); type != null; type = type.getSuperclass()) {
-      if (type.getName().equals(ICEBERG + "BaseMetadataTable")) {
-        base = callGetterChain(base, "table");
-      }
-    }
+    if (isIcebergMetadataTable(base)) {
+base = callGetterChain(base, "table");
+}
     return new IcebergTable(callGetterChain(base, "name"), callGetterChain(base, "properties"));
   }
 

@@ -18,7 +18,8 @@ public final class Protocol {
           "table-locks",
           "promises",
           "stopped-write",
-          "reserves");
+          "reserves",
+"reuse");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or
@@ -136,6 +137,18 @@ public final class Protocol {
    * interrupting its thread.
    */
   public static final String CANCEL_JOBS_ONLY_HEADER = "libra-cancel-jobs";
+
+  /** The gRPC header with the {@link ReuseMessages.Request} of a query. */
+  public static final String REUSE_HEADER = "libra-reuse-bin";
+
+  /**
+   * A config key prefix, followed by {@code SESSION/OPERATION}. Reading the key after the
+   * operation's last response returns its {@link ReuseMessages.Report}, or null if there is none.
+   */
+  public static final String REUSE_KEY_PREFIX = "libra.reuse/";
+
+  /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
+  public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";
 
   private Protocol() {}
 }

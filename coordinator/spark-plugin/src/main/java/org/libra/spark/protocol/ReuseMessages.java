@@ -1,0 +1,38 @@
+package org.libra.spark.protocol;
+
+import java.util.List;
+
+/** The messages about the reuse of query results. */
+public final class ReuseMessages {
+  private ReuseMessages() {}
+
+  /**
+   * Asks the plug-in to compute the result key of a query, and says when to skip its execution.
+   *
+   * @param query the coordinator's hash of the text, the parameters and the limits of the result
+   * @param maySkip false if the query must run in any case
+   * @param storedKeys the keys of the newest stored results of this query
+   * @param followedPools the query may wait for an equal query in one of these pools
+   * @param ignoredOperation an operation with an equal query that has left no result; or empty
+   */
+  public record Request(
+      String query,
+      boolean maySkip,
+      List<String> storedKeys,
+      List<String> followedPools,
+      String ignoredOperation) {}
+
+  /**
+   * Says how a {@link Request} has ended.
+   *
+   * @param key the result key; empty if the result must not be reused
+   * @param refusal why the result must not be reused; or empty
+   * @param isSkipped whether the execution was skipped
+   * @param equalOperation if so, the operation that computes or has computed the result; or empty
+   */
+  public record Report(String key, String refusal, boolean isSkipped, String equalOperation) {
+    public static Report refused(String reason) {
+      return new Report("", reason, false, "");
+    }
+  }
+}

@@ -1,0 +1,228 @@
+package org.libra.spark.reuse;
+
+import com.google.common.base.Throwables;
+import java.io.InterruptedIOException;
+import java.nio.channels.ClosedByInterruptException;
+import java.util.Map;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ParsedStatement;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandExecutionMode;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.columnar.InMemoryRelation;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.protocol.ReuseMessages.Report;
+import org.libra.spark.protocol.ReuseMessages.Request;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * One query whose result key a coordinator has asked for.
+ *
+ * <p>The key is computed twice. The first time decides whether the execution is skipped. The second
+ * time is after the execution, from the plans that Spark has really run. The result may be reused
+ * only if both keys are equal.
+ */
+final class KeyedQuery {
+  /** The session setting that switches reuse off. */
+  static final String SWITCH_KEY = "spark.libra.reuseResults";
+
+  private static final Logger LOG = LoggerFactory.getLogger(KeyedQuery.class);
+
+  /** An operation that computes a result, or has done so. */
+  private record Producer(String operation, String pool, boolean hasEnded) {}
+
+  /**
+   * The last producer of each key. An entry is only a hint: the coordinators decide whether its
+   * result is used, and send the query again if not.
+   */
+  private static final Map<String, Producer> PRODUCERS = BoundedMaps.withMaxSize(20_000);
+
+  private final Request request;
+  private final String text;
+  private final Producer self;
+
+  private volatile SparkSession session;
+  private volatile LockRegistryClient registry;
+  private volatile Exception failure;
+  private volatile String key;
+  private volatile Report report;
+  private volatile boolean hasSessionChanged;
+  private volatile LogicalPlan analyzed;
+  private volatile LogicalPlan normalized;
+  private volatile LogicalPlan optimized;
+
+  KeyedQuery(Request request, String text, String operation, String pool) {
+    this.request = request;
+    this.text = text;
+    self = new Producer(operation, pool, false);
+  }
+
+  /**
+   * Returns the plan that Spark shall run for a text that it has parsed. For the query itself, that
+   * is its analyzed plan, which Spark does not analyze again, or the plan of a skipped query.
+   */
+  LogicalPlan planFor(String parsedText, LogicalPlan parsed, SparkSession parsedIn) {
+    if (session != null || !text.equals(parsedText)) {
+      return parsed;
+    }
+    session = parsedIn;
+    registry = LockStorage.current().registry();
+    if (!Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip())) {
+      return refuse(SWITCH_KEY + " is not true", parsed);
+    }
+    // Spark runs scripts while it analyzes them.
+    if (parsed.exists(KeyedQuery::mayHaveEffects)) {
+      return refuse("it is not a query", parsed);
+    }
+    try {
+      return decide(session.sessionState().executePlan(parsed, CommandExecutionMode.SKIP()));
+    } catch (Exception error) {
+      failure = error;
+      return parsed;
+    }
+  }
+
+  /** Throws the error of the analysis, if any. A parser cannot throw it, but a rule can. */
+  void throwIfFailed() {
+    if (failure != null) {
+      throw Errors.throwUnchecked(failure);
+    }
+  }
+
+  private static boolean mayHaveEffects(LogicalPlan node) {
+    return node instanceof Command
+        || node instanceof ParsedStatement
+        || SparkClasses.isScriptOrExecuteImmediate(node.nodeName());
+  }
+
+  private LogicalPlan decide(QueryExecution query) {
+    if (query.analyzed().exists(KeyedQuery::mayHaveEffects)) {
+      return refuse("it is not a query", query.analyzed());
+    }
+    // This step checks the user's rights, and refreshes the file lists.
+    ResultKey.Plans plans = new ResultKey.Plans(query.normalized(), query::optimizedPlan);
+    try {
+      if (!session.sharedState().cacheManager().isEmpty()) {
+        refuseCachedRows(query.withCachedData());
+      }
+      key = computeKey(plans, DriverContext.operationStartNanos());
+    } catch (NotReusable refusal) {
+      return refuse(refusal.getMessage(), query.analyzed());
+    }
+    if (request.maySkip() && request.storedKeys().contains(key)) {
+      return skip("");
+    }
+    Producer producer = PRODUCERS.merge(key, self, (other, own) -> mayUse(other) ? other : own);
+    if (producer != self) {
+      return skip(producer.operation());
+    }
+    analyzed = query.analyzed();
+    return analyzed;
+  }
+
+  private boolean mayUse(Producer other) {
+    return request.maySkip()
+        && !other.operation().equals(request.ignoredOperation())
+        && (other.hasEnded() || request.followedPools().contains(other.pool()));
+  }
+
+  /** Rows in Spark's cache can be older than the files of their table. */
+  private static void refuseCachedRows(LogicalPlan plan) {
+    if (PlanRewrite.allNodes(plan).stream().anyMatch(InMemoryRelation.class::isInstance)) {
+      throw new NotReusable("it reads rows from Spark's cache");
+    }
+  }
+
+  private String computeKey(ResultKey.Plans plans, long since) {
+    try {
+      return session.withActive(() -> ResultKey.of(request.query() + text, plans, session, registry, since));
+    } catch (NotReusable refusal) {
+      throw refusal;
+    } catch (Exception | StackOverflowError error) {
+      if (Throwables.getCausalChain(error).stream().anyMatch(KeyedQuery::isInterrupt)) {
+        throw error;
+      }
+      // The query may still run. If not, its execution reports the error.
+      LOG.debug("operation {} has no result key", self.operation(), error);
+      throw new NotReusable("its key cannot be computed: " + error.getClass().getSimpleName());
+    }
+  }
+
+  private static boolean isInterrupt(Throwable error) {
+    return error instanceof InterruptedException
+        || error instanceof InterruptedIOException
+        || error instanceof ClosedByInterruptException;
+  }
+
+  private LogicalPlan refuse(String reason, LogicalPlan plan) {
+    report = Report.refused(reason);
+    return plan;
+  }
+
+  /**
+   * Returns a plan that needs no task. Its schema tells every coordinator that reads the operation
+   * that this is not the query's result.
+   */
+  private LogicalPlan skip(String equalOperation) {
+    report = new Report(key, "", true, equalOperation);
+    String column = Protocol.SKIPPED_COLUMN_PREFIX + self.operation();
+    LogicalPlan plan = LocalRelation.apply(new StructType().add(column, DataTypes.BooleanType));
+    plan.setAnalyzed();
+    return plan;
+  }
+
+  void onNormalized(LogicalPlan plan) {
+    if (analyzed != null && normalized == null && plan.outputSet().equals(analyzed.outputSet())) {
+      normalized = plan;
+    }
+  }
+
+  void onOptimized(LogicalPlan plan) {
+    if (normalized != null && optimized == null && !CallStack.isInDeltaOrIceberg()) {
+      optimized = plan;
+    }
+  }
+
+  /** Two equal keys would miss a setting that was changed and changed back during the execution. */
+  void onSettingChanged(SparkSession changed) {
+    if (changed == session) {
+      hasSessionChanged = true;
+    }
+  }
+
+  /** Returns the report, or null if Spark has not run the query. Call this after the last row. */
+  synchronized Report report() {
+    if (report == null && optimized != null) {
+      try {
+        refuseCachedRows(optimized);
+        String now = computeKey(new ResultKey.Plans(normalized, () -> optimized), System.nanoTime());
+        if (hasSessionChanged || !now.equals(key)) {
+          throw new NotReusable("a table, a setting or the time changed while it ran");
+        }
+        report = new Report(key, "", false, "");
+        PRODUCERS.put(key, new Producer(self.operation(), self.pool(), true));
+      } catch (NotReusable refusal) {
+        report = Report.refused(refusal.getMessage());
+      }
+    }
+    return report;
+  }
+
+  /** If the query has left no result, equal queries no longer wait for it. */
+  void release() {
+    PRODUCERS.remove(key, self);
+  }
+}

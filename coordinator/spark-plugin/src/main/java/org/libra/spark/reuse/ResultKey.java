@@ -1,0 +1,235 @@
+package org.libra.spark.reuse;
+
+import java.io.Serializable;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Locale;
+import java.util.TimeZone;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
+import org.apache.commons.lang3.SerializationUtils;
+import org.apache.spark.unsafe.types.UTF8String;
+import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.analysis.ResolvedInlineTable;
+import org.apache.spark.sql.catalyst.catalog.SQLFunction;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.CommonExpressionId;
+import org.apache.spark.sql.catalyst.expressions.ExprId;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.InheritAnalysisRules;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.NamedLambdaVariable;
+import org.apache.spark.sql.catalyst.expressions.VariableReference;
+import org.apache.spark.sql.catalyst.plans.logical.CTERelationDef;
+import org.apache.spark.sql.catalyst.plans.logical.CTERelationRef;
+import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.OneRowRelation;
+import org.apache.spark.sql.catalyst.plans.logical.Range;
+import org.apache.spark.sql.catalyst.plans.logical.Sample;
+import org.apache.spark.sql.catalyst.plans.logical.UnionLoop;
+import org.apache.spark.sql.catalyst.plans.logical.UnionLoopRef;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.Decimal;
+import org.apache.spark.sql.types.Metadata;
+import org.apache.spark.sql.types.ObjectType;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.tables.TableSettings;
+import scala.Product;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Computes the result key of a query: a hash of everything that decides its rows. That is each
+ * field of each plan node, the {@linkplain TableStates state of the tables}, the {@linkplain
+ * VolatileExpressions date} and all settings. A class that is not known here makes the query {@link
+ * NotReusable}.
+ *
+ * <p>Spark's own {@code sameResult} will not do. It ignores writes and settings, and reorders sums
+ * of floating-point numbers.
+ */
+final class ResultKey {
+  /** The settings that differ between equal servers, and the switch for reuse itself. */
+  private static final Pattern IGNORED_SETTINGS =
+      Pattern.compile(
+          "spark[.](app[.](id|name|startTime|submitTime)|driver[.](host|port|bindAddress)|ui[.]port"
+              + "|connect[.]grpc[.]binding[.].*|local[.]dir|libra[.]reuseResults)");
+
+  private final Digest digest = new Digest();
+  private final VolatileExpressions expressions;
+  private final TableStates tables;
+
+  /** Spark takes ids from counters. The key numbers them in the order of their appearance. */
+  private final Map<Object, Integer> numbers = new HashMap<>();
+
+  private ResultKey(SparkSession session, LockRegistryClient registry, long since) {
+    expressions = new VolatileExpressions(session.sessionState().conf().sessionLocalTimeZone());
+    tables = new TableStates(digest, session.sessionState().conf(), registry, since);
+  }
+
+  /**
+   * The plans of a query.
+   *
+   * @param normalized the plan after the plug-in's rules. It has the bodies of views and functions,
+   *     the values of variables and parameters, and the user if the query asks for it
+   * @param optimized gives the optimized plan. It is called only for partitioned tables
+   */
+  record Plans(LogicalPlan normalized, Supplier<LogicalPlan> optimized) {}
+
+  /**
+   * Returns the key. The session must be the active one of this thread.
+   *
+   * @param query identifies the text and the parameters
+   * @param registry has the versions of folders; null if there is none
+   * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
+   * @throws NotReusable if an equal key would not prove an equal result
+   */
+  static String of(String query, Plans plans, SparkSession session, LockRegistryClient registry, long since) {
+    ResultKey key = new ResultKey(session, registry, since);
+    key.digest.add(query);
+    key.add(plans.normalized());
+    key.add(plans.normalized().schema());
+    key.tables.finish(plans.optimized());
+    key.digest.add(key.expressions.visibleTime());
+    key.addSettings(session);
+    return key.digest.finish();
+  }
+
+  private void addSettings(SparkSession session) {
+    Map<String, String> settings =
+        new HashMap<>(CollectionConverters.asJava(session.sessionState().conf().getAllConfs()));
+    settings.keySet().removeIf(IGNORED_SETTINGS.asMatchPredicate());
+    digest.addSorted(settings);
+    String catalog =
+        TableSettings.usesRemoteMetastore()
+            ? session.sparkContext().hadoopConfiguration().get("hive.metastore.uris")
+            : session.sparkContext().applicationId();
+    digest.add(catalog, session.version(), session.sparkContext().sparkUser());
+    digest.add(Runtime.version(), Locale.getDefault(), TimeZone.getDefault().getID());
+  }
+
+  private void add(Object value) {
+    if (value instanceof scala.collection.Iterable<?> all) {
+      digest.add(all.size());
+      CollectionConverters.asJava(all).forEach(this::add);
+      return;
+    }
+    digest.add(value == null ? null : value.getClass().getName());
+    if (isPlain(value)) {
+      digest.add(value);
+    } else if (value instanceof ExprId || value instanceof CommonExpressionId) {
+      addId(value);
+    } else if (value instanceof InternalRow row) {
+      addData(row);
+    } else if (value instanceof DataType type) {
+      // The JSON of a type is complete, but slow to make. Most types are singletons.
+      digest.add(type.getClass().getName().endsWith("$") ? "" : type.json());
+    } else if (value instanceof Metadata metadata) {
+      digest.add(metadata.isEmpty() ? "" : metadata.json());
+    } else if (value instanceof SQLFunction function) {
+      digest.add(function.name(), function.exprText(), function.queryText());
+      digest.addSorted(CollectionConverters.asJava(function.properties()));
+    } else if (value instanceof Class<?> type) {
+      if (!SparkClasses.isBuiltIn(type)) {
+        throw NotReusable.unknown(type);
+      }
+      digest.add(type.getName());
+    } else if (SparkClasses.USER_CODE_NODES.contains(value.getClass().getSimpleName())) {
+      throw new NotReusable(VolatileExpressions.USER_CODE);
+    } else if (value instanceof LogicalPlan plan) {
+      addPlan(plan);
+    } else if (value instanceof Expression expression) {
+      addExpression(expression);
+    } else {
+      addFields(value, 0);
+    }
+  }
+
+  /** Returns whether the text of the value says all about it. */
+  private static boolean isPlain(Object value) {
+    return value == null
+        || value instanceof String
+        || value instanceof Number
+        || value instanceof Boolean
+        || value instanceof Character
+        || value instanceof Enum
+        || value instanceof scala.Enumeration.Value
+        || value instanceof Decimal;
+  }
+
+  private void addPlan(LogicalPlan plan) {
+    if (plan instanceof View view) {
+      digest.add(view.desc().identifier(), view.desc().viewText());
+      digest.addSorted(CollectionConverters.asJava(view.desc().viewSQLConfigs()));
+      add(view.child());
+    } else if (plan instanceof CTERelationDef definition) {
+      addId(definition.id());
+      add(definition.child());
+    } else if (plan instanceof CTERelationRef || plan instanceof UnionLoop || plan instanceof UnionLoopRef) {
+      addId(plan.productElement(0));
+      addFields(plan, 1);
+    } else if (plan instanceof Sample) {
+      throw new NotReusable("TABLESAMPLE can give other rows each time");
+    } else if (plan instanceof LeafNode && !hasItsRowsInFields(plan)) {
+      add(plan.output());
+      tables.add(plan);
+    } else {
+      addFields(plan, 0);
+    }
+  }
+
+  private static boolean hasItsRowsInFields(LogicalPlan leaf) {
+    return leaf instanceof LocalRelation
+        || leaf instanceof OneRowRelation
+        || leaf instanceof Range
+        || leaf instanceof ResolvedInlineTable;
+  }
+
+  private void addExpression(Expression expression) {
+    expressions.check(expression);
+    if (expression instanceof NamedExpression named && expression.resolved()) {
+      addId(named.exprId());
+    }
+    if (expression instanceof Literal literal) {
+      add(literal.dataType());
+      if (literal.dataType() instanceof ObjectType || isPlain(literal.value())) {
+        add(literal.value());
+      } else {
+        addData(literal.value());
+      }
+    } else if (expression instanceof VariableReference variable) {
+      add(variable.varDef().currentValue());
+    } else if (expression instanceof NamedLambdaVariable variable) {
+      // Its other fields are a generated name, and a buffer for its value.
+      add(variable.dataType());
+    } else if (expression instanceof InheritAnalysisRules) {
+      // Only the child counts. The other fields are copies of the arguments, for display.
+      add(expression.children());
+    } else {
+      addFields(expression, 0);
+    }
+  }
+
+  private void addFields(Object value, int first) {
+    if (!(value instanceof Product node && SparkClasses.isBuiltIn(value.getClass()))) {
+      throw NotReusable.unknown(value.getClass());
+    }
+    for (int field = first; field < node.productArity(); field++) {
+      add(node.productElement(field));
+    }
+  }
+
+  private void addData(Object value) {
+    digest.addBytes(
+        value instanceof UTF8String text ? text.getBytes() : SerializationUtils.serialize((Serializable) value));
+  }
+
+  private void addId(Object id) {
+    digest.add(numbers.computeIfAbsent(id, it -> numbers.size()));
+  }
+}

@@ -1,0 +1,140 @@
+package org.libra.spark.reuse;
+
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.ReleaseExecuteRequest;
+import org.apache.spark.connect.proto.ReleaseSessionRequest;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.parser.ParserInterface;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.SparkStrategy;
+import org.apache.spark.sql.execution.command.ResetCommand;
+import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.protocol.Json;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.protocol.ReuseMessages;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.sparkproject.connect.grpc.Metadata;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Connects each {@link KeyedQuery} to its requests and to Spark's planning. The plug-in stores no
+ * results. It only tells coordinators which queries have equal results.
+ */
+public final class ResultReuse {
+  private static final Logger LOG = LoggerFactory.getLogger(ResultReuse.class);
+  private static final Metadata.Key<byte[]> HEADER =
+      Metadata.Key.of(Protocol.REUSE_HEADER, Metadata.BINARY_BYTE_MARSHALLER);
+
+  /** The queries that are not released yet, by {@code SESSION/OPERATION}. */
+  private static final Map<String, KeyedQuery> QUERIES = BoundedMaps.withMaxSize(2_000);
+
+  private ResultReuse() {}
+
+  /** Installs the hooks. They must come after all rules that change plans. */
+  public static void install(SparkSessionExtensions extensions) {
+    // Spark sends the schema right after the analysis. So the decision is made in the parser.
+    extensions.injectParser((session, parser) -> wrapParser(parser, (SparkSession) session));
+    extensions.injectHintResolutionRule(session -> observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
+    extensions.injectPlanNormalizationRule(
+        session -> observer(plan -> {
+          watchSettings(plan, (SparkSession) session);
+          current().ifPresent(query -> query.onNormalized(plan));
+        }));
+    extensions.injectPlannerStrategy(
+        session ->
+            new SparkStrategy() {
+              @Override
+              public Seq<SparkPlan> apply(LogicalPlan plan) {
+                if (plan instanceof ReturnAnswer) {
+                  current().ifPresent(query -> query.onOptimized(plan));
+                }
+                return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
+              }
+            });
+  }
+
+  /** Call this for each Spark Connect request, before Spark gets it. */
+  public static void onRequest(Object message, Metadata headers, String pool) {
+    if (message instanceof ExecutePlanRequest execute && headers.containsKey(HEADER)) {
+      try {
+        String json = new String(headers.get(HEADER), StandardCharsets.UTF_8);
+        String text = execute.getPlan().getRoot().getSql().getQuery();
+        QUERIES.putIfAbsent(
+            execute.getSessionId() + "/" + execute.getOperationId(),
+            new KeyedQuery(Json.read(json, ReuseMessages.Request.class), text, execute.getOperationId(), pool));
+      } catch (IOException error) {
+        LOG.warn("a query runs without reuse, because its header {} is not valid", HEADER.name(), error);
+      }
+    } else if (message instanceof ReleaseExecuteRequest release && release.hasReleaseAll()) {
+      Optional.ofNullable(QUERIES.remove(release.getSessionId() + "/" + release.getOperationId()))
+          .ifPresent(KeyedQuery::release);
+    } else if (message instanceof ReleaseSessionRequest release) {
+      QUERIES.keySet().removeIf(id -> id.startsWith(release.getSessionId() + "/"));
+    }
+  }
+
+  /** Returns the report of the query {@code SESSION/OPERATION}, or null if there is none. */
+  public static ReuseMessages.Report reportFor(String id) {
+    KeyedQuery query = QUERIES.get(id);
+    return query == null ? null : query.report();
+  }
+
+  private static Optional<KeyedQuery> current() {
+    String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
+    return Optional.ofNullable(QUERIES.get(session + "/" + DriverContext.operationId()));
+  }
+
+  private static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
+    return ForwardingProxy.create(
+        parser,
+        (method, arguments, original) -> {
+          Object parsed = original.run();
+          return method.getName().startsWith("parsePlan") && parsed instanceof LogicalPlan plan
+              ? current().map(query -> query.planFor((String) arguments[0], plan, session)).orElse(plan)
+              : parsed;
+        });
+  }
+
+  private static void watchSettings(LogicalPlan plan, SparkSession session) {
+    if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
+      String value = set.kv().get()._2().get();
+      if (set.kv().get()._1().equals(KeyedQuery.SWITCH_KEY) && !value.matches("(?i)true|false")) {
+        throw Errors.raise(
+            "INVALID_CONF_VALUE.TYPE_MISMATCH",
+            "22022",
+            "%s is %s; allowed: true or false".formatted(KeyedQuery.SWITCH_KEY, value));
+      }
+    } else if (!(plan instanceof ResetCommand)) {
+      return;
+    }
+    QUERIES.values().forEach(query -> query.onSettingChanged(session));
+  }
+
+  /** Returns a rule that changes nothing. */
+  private static Rule<LogicalPlan> observer(Consumer<LogicalPlan> look) {
+    return new Rule<>() {
+      @Override
+      public LogicalPlan apply(LogicalPlan plan) {
+        look.accept(plan);
+        return plan;
+      }
+    };
+  }
+}

@@ -1,0 +1,184 @@
+package org.libra.spark.reuse;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.Locale;
+import java.util.function.Supplier;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.PartitionDirectory;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.TableFormats;
+import org.libra.spark.locks.FolderVersions;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.tables.Folders;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Adds the state of a query's tables to its result key.
+ *
+ * <p>Delta and Iceberg tables have snapshots. For other tables, the key has the version of the
+ * folder, and the path, size and time of each file. The version alone misses writers without the
+ * plug-in. The files alone miss a file that is replaced within one tick of the file system's clock.
+ */
+final class TableStates {
+  private static final Seq<Expression> NO_FILTERS = CollectionConverters.asScala(List.<Expression>of()).toList();
+
+  /** With these options, the rows depend on more than the files: on luck, or on another file. */
+  private static final Set<String> UNSAFE_OPTIONS =
+      Set.of("ignorecorruptfiles", "ignoremissingfiles", "avroschemaurl", "rowvalidationxsdpath");
+
+  private final Digest digest;
+  private final SQLConf settings;
+  private final LockRegistryClient registry;
+  private final long since;
+  private final Set<String> files = new TreeSet<>();
+  private int tables;
+  private boolean hasPartitionsInCatalog;
+
+  /** {@link ResultKey#of} explains the last two arguments. */
+  TableStates(Digest digest, SQLConf settings, LockRegistryClient registry, long since) {
+    this.digest = digest;
+    this.settings = settings;
+    this.registry = registry;
+    this.since = since;
+  }
+
+  /** Adds the table that a leaf of the plan reads. */
+  void add(LogicalPlan leaf) {
+    tables++;
+    if (leaf.isStreaming()) {
+      throw new NotReusable("it reads a stream");
+    } else if (leaf instanceof LogicalRelation table) {
+      if (!(table.relation() instanceof HadoopFsRelation relation)) {
+        throw NotReusable.unknown(table.relation().getClass());
+      }
+      addRelation(relation);
+    } else if (leaf instanceof DataSourceV2Relation table) {
+      addRelation(table);
+    } else if (leaf instanceof HiveTableRelation) {
+      throw new NotReusable("it reads a table with Hive's reader");
+    } else {
+      throw NotReusable.unknown(leaf.getClass());
+    }
+  }
+
+  private void addRelation(HadoopFsRelation relation) {
+    addOptions(CollectionConverters.asJava(relation.options()));
+    digest.add(relation.bucketSpec(), relation.partitionSchema().catalogString());
+    String snapshot = TableFormats.deltaSnapshotVersion(relation.location());
+    if (snapshot.isEmpty()) {
+      addFileIndex(relation.fileFormat().getClass(), relation.location());
+    } else {
+      digest.add(relation.location().rootPaths(), snapshot);
+    }
+  }
+
+  private void addRelation(DataSourceV2Relation relation) {
+    addOptions(relation.options());
+    if (relation.table() instanceof FileTable table) {
+      addFileIndex(table.getClass(), table.fileIndex());
+      return;
+    }
+    String snapshot = TableFormats.icebergSnapshotVersion(relation.table());
+    if (snapshot.isEmpty()) {
+      throw TableFormats.isIcebergObject(relation.table())
+          ? new NotReusable("it reads metadata of Iceberg")
+          : NotReusable.unknown(relation.table().getClass());
+    }
+    digest.add(relation.table().name(), relation.identifier(), snapshot);
+  }
+
+  private void addOptions(Map<String, String> options) {
+    options.forEach(
+        (name, value) -> {
+          if (UNSAFE_OPTIONS.contains(name.toLowerCase(Locale.ROOT)) && !"false".equalsIgnoreCase(value)) {
+            throw new NotReusable("a table has the option " + name);
+          }
+        });
+    digest.addSorted(options);
+  }
+
+  private void addFileIndex(Class<?> format, FileIndex index) {
+    if (index.getClass() != CatalogFileIndex.class && index.getClass() != InMemoryFileIndex.class) {
+      throw NotReusable.unknown(index.getClass());
+    }
+    if (!SparkClasses.isBuiltIn(format)) {
+      throw NotReusable.unknown(format);
+    }
+    digest.add(format.getName());
+    if (index instanceof CatalogFileIndex partitioned) {
+      digest.add(partitioned.table().identifier());
+      hasPartitionsInCatalog = true;
+    } else {
+      collectFiles(tables, index);
+    }
+    for (Path folder : CollectionConverters.asJava(index.rootPaths())) {
+      digest.add(folder, registry == null ? "" : versionOf(folder));
+    }
+  }
+
+  private String versionOf(Path folder) {
+    try {
+      FolderVersions.Version version = registry.versionOf(Folders.nameInRegistry(folder), since);
+      if (version == null) {
+        throw new NotReusable("a table was being written, or its version was not known in time");
+      }
+      return version.registryId() + "-" + version.number();
+    } catch (IOException | InterruptedException error) {
+      throw Errors.throwUnchecked(error);
+    }
+  }
+
+  private void collectFiles(Object table, FileIndex index) {
+    for (PartitionDirectory folder : CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
+      for (FileStatusWithMetadata file : CollectionConverters.asJava(folder.files())) {
+        files.add(table + " " + file.getPath() + " " + file.getLen() + " " + file.getModificationTime() + " " + folder.values());
+      }
+    }
+  }
+
+  /** Adds the files of all tables. Call this once, after the last table. */
+  void finish(Supplier<LogicalPlan> optimized) {
+    if (tables == 0) {
+      throw new NotReusable("it reads no table");
+    }
+    if (settings.ignoreCorruptFiles() || settings.ignoreMissingFiles()) {
+      throw new NotReusable("the session ignores corrupt or missing files");
+    }
+    if (hasPartitionsInCatalog) {
+      if (settings.optimizerMetadataOnly()) {
+        throw new NotReusable("the session answers queries from the catalog alone");
+      }
+      // A table can have many thousand partitions. The optimizer selects those that the query
+      // reads, and Spark keeps their file lists for the execution.
+      for (LogicalPlan node : PlanRewrite.allNodes(optimized.get())) {
+        if (node instanceof LogicalRelation table
+            && table.catalogTable().isDefined()
+            && table.relation() instanceof HadoopFsRelation relation
+            && relation.partitionSchema().nonEmpty()
+            && !TableFormats.isDeltaObject(relation.location())) {
+          collectFiles(table.catalogTable().get().identifier(), relation.location());
+        }
+      }
+    }
+    files.forEach(digest::add);
+  }
+}

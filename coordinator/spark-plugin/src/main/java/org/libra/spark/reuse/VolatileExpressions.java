@@ -1,0 +1,113 @@
+package org.libra.spark.reuse;
+
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.temporal.ChronoUnit;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.expressions.AesEncrypt;
+import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.CurrentDate;
+import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.PlanExpression;
+import org.apache.spark.sql.catalyst.expressions.RuntimeReplaceable;
+import org.apache.spark.sql.catalyst.expressions.TimeZoneAwareExpression;
+import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
+import org.apache.spark.sql.catalyst.trees.TreePattern$;
+import org.apache.spark.sql.catalyst.util.DateTimeUtils;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.StringType;
+import org.apache.spark.sql.types.TimestampNTZType;
+import org.apache.spark.sql.types.TimestampType;
+import org.apache.spark.sql.types.VariantType;
+import org.apache.spark.sql.types.DatetimeType;
+import org.apache.spark.sql.types.DateType;
+import org.apache.spark.sql.types.TimeType;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds the expressions of a plan whose values can change although the data does not. Spark's flag
+ * {@code deterministic} is not enough: it only says that a task may be repeated within one query.
+ */
+final class VolatileExpressions {
+  static final String USER_CODE = "it runs code of a user";
+
+  private static final Pattern BEGINS_WITH_YEAR = Pattern.compile("null|\\d{4}(-.*)?");
+
+  private final Set<Expression> checked = Collections.newSetFromMap(new IdentityHashMap<>());
+
+  /** The time zones in which the plan can read today's date. A view can have its own zone. */
+  private final Set<String> zones = new TreeSet<>();
+
+  private boolean parsesTimestamps;
+
+  VolatileExpressions(String sessionZone) {
+    zones.add(sessionZone);
+  }
+
+  /**
+   * Checks an expression and its children, but not the plans of its subqueries.
+   *
+   * @throws NotReusable if the value can differ between two runs
+   */
+  void check(Expression expression) {
+    if (!checked.add(expression)) {
+      return;
+    }
+    if (expression instanceof UserDefinedExpression) {
+      throw new NotReusable(USER_CODE);
+    }
+    // The children come first, so that the message names the cause.
+    CollectionConverters.asJava(expression.children()).forEach(this::check);
+    if (isVolatile(expression)) {
+      throw new NotReusable(expression.prettyName() + "() can give another value each time");
+    }
+    if (expression instanceof TimeZoneAwareExpression zoned) {
+      zoned.timeZoneId().foreach(zones::add);
+    }
+    if (expression instanceof Cast cast) {
+      checkCast(cast);
+    }
+    if (expression instanceof RuntimeReplaceable replaceable && expression.resolved()) {
+      check(replaceable.replacement());
+    }
+  }
+
+  private static boolean isVolatile(Expression expression) {
+    boolean readsClock =
+        expression.nodePatterns().contains(TreePattern$.MODULE$.CURRENT_LIKE())
+            && !(expression instanceof CurrentDate || expression instanceof CurrentTimeZone);
+    // AesEncrypt takes a random initialization vector.
+    return readsClock || expression instanceof AesEncrypt || !expression.deterministic();
+  }
+
+  /** A cast reads the clock for the constant 'now', and today's date for a text such as '12:00'. */
+  private void checkCast(Cast cast) {
+    Expression source = cast.child();
+    if (!cast.dataType().existsRecursively(VolatileExpressions::isTimestamp)
+        || !source.dataType().existsRecursively(it -> it instanceof StringType || it instanceof VariantType)) {
+      return;
+    }
+    if (source.references().nonEmpty()) {
+      parsesTimestamps = true;
+    } else if (!source.foldable() || !BEGINS_WITH_YEAR.matcher(String.valueOf(source.eval(null))).matches()) {
+      throw new NotReusable("a text that is cast to a timestamp can mean the present time");
+    }
+  }
+
+  private static boolean isTimestamp(DataType type) {
+    return type instanceof DatetimeType && !(type instanceof DateType || type instanceof TimeType);
+  }
+
+  /** Returns as much of the present time as the checked expressions can see. */
+  String visibleTime() {
+    Instant now = Instant.now();
+    // A text can name any time zone, so a new day can begin in any minute.
+    return (parsesTimestamps ? now.truncatedTo(ChronoUnit.MINUTES).toString() : "")
+        + zones.stream().map(zone -> LocalDate.ofInstant(now, DateTimeUtils.getZoneId(zone))).toList();
+  }
+}

@@ -1,0 +1,88 @@
+package org.libra.spark.reuse;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import org.apache.spark.sql.catalyst.analysis.FunctionRegistry;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.LocalSpark;
+import scala.jdk.javaapi.CollectionConverters;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+/** Tests the key with Spark's examples of all its functions. So a new function is tested too. */
+class ResultKeyTest {
+  private static final Pattern EXAMPLE = Pattern.compile("> (SELECT .+?);\\s*\\n", Pattern.DOTALL);
+
+  @Test
+  void equalKeysHaveEqualRows(@TempDir Path warehouse) throws Exception {
+    try (SparkSession spark = LocalSpark.start(warehouse).session()) {
+      spark.conf().set("spark.sql.codegen.wholeStage", "false");
+      spark.conf().set("spark.sql.codegen.factoryMode", "NO_CODEGEN");
+      spark.conf().set("spark.sql.adaptive.enabled", "false");
+      spark.conf().set("spark.sql.shuffle.partitions", "1");
+      spark.sql("CREATE TABLE empty (id INT) USING parquet");
+      Map<String, String> rowsOfKeys = new TreeMap<>();
+      Map<String, String> refused = new TreeMap<>();
+      List<String> wrong = new ArrayList<>();
+      List<String> examples = examples();
+      int reused = 0;
+      for (String sql : examples) {
+        String[] rows;
+        try {
+          rows = new String[] {rows(spark, sql), rows(spark, sql)};
+        } catch (Exception needsSettingOrLibrary) {
+          continue;
+        }
+        try {
+          String[] keys = {key(spark, sql), key(spark, sql)};
+          for (int run = 0; run < 2; run++) {
+            // The text is not in these keys, so two examples must differ by their plans.
+            String before = rowsOfKeys.put(keys[run], rows[run]);
+            if (before != null && !before.equals(rows[run])) {
+              wrong.add(sql);
+            }
+          }
+          if (keys[0].equals(keys[1])) {
+            reused++;
+          } else {
+            refused.put(sql, "its key changes");
+          }
+        } catch (NotReusable refusal) {
+          refused.put(sql, refusal.getMessage());
+        }
+      }
+      System.out.printf("%d of %d examples can be reused%n", reused, examples.size());
+      refused.forEach((k, v) -> System.out.println("DEBUG " + v + ": " + k));
+      assertEquals(List.of(), wrong);
+      assertTrue(reused > 0.8 * examples.size(), refused.toString());
+    }
+  }
+
+  private static List<String> examples() {
+    List<String> examples = new ArrayList<>();
+    for (FunctionIdentifier name : CollectionConverters.asJava(FunctionRegistry.builtin().listFunction())) {
+      Matcher example = EXAMPLE.matcher(FunctionRegistry.builtin().lookupFunction(name).get().getExamples());
+      example.results().forEach(it -> examples.add(it.group(1)));
+    }
+    return examples;
+  }
+
+  /** Returns the bytes of the rows. */
+  private static String rows(SparkSession spark, String sql) {
+    return List.of(spark.sql(sql).queryExecution().executedPlan().executeCollect()).toString();
+  }
+
+  private static String key(SparkSession spark, String sql) {
+    QueryExecution query = spark.sql("SELECT * FROM (" + sql + "), empty").queryExecution();
+    return ResultKey.of("", new ResultKey.Plans(query.normalized(), query::optimizedPlan), spark, null, 0);
+  }
+}

@@ -1,0 +1,68 @@
+//! The reuse of query results: what the plug-in is asked, and what a statement's record says.
+
+use serde::{Deserialize, Serialize};
+
+use super::ids::JobId;
+use crate::registry::{Reuse, ReuseReport, StatementRecord};
+
+/// Asks the plug-in for the result key of a query, and says when to skip its execution.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReuseRequest {
+    /// Hash of the text, the parameters and the limits of the result.
+    pub query: String,
+    /// False if the query must run in any case.
+    pub may_skip: bool,
+    /// The keys of the newest stored results of this query. The plug-in also remembers the keys that it has reported.
+    pub stored_keys: Vec<String>,
+    /// The query may wait for an equal query in one of these pools.
+    pub followed_pools: Vec<String>,
+    /// An operation with an equal query that has left no result; or empty.
+    pub ignored_operation: String,
+}
+
+impl ReuseReport {
+    /// The report of a query whose result must not be reused.
+    pub fn refused(reason: &str) -> Self {
+        Self {
+            refusal: reason.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+impl StatementRecord {
+    /// `None` unless the statement is a query that takes part in reuse, as far as is known.
+    pub fn active_reuse(&self) -> Option<&Reuse> {
+        self.reuse.as_deref().filter(|it| it.refusal.is_empty())
+    }
+
+    /// Why the query takes no part in reuse.
+    pub fn reuse_refusal(&self) -> Option<&str> {
+        Some(self.reuse.as_ref()?.refusal.as_str()).filter(|it| !it.is_empty())
+    }
+
+    /// The statement whose result this one has got.
+    pub fn reused_from(&self) -> Option<JobId> {
+        Some(JobId(self.reuse.as_ref()?.source_job)).filter(|job| job.0 != 0)
+    }
+
+    /// The running statement whose result this one waits for.
+    pub fn followed_job(&self) -> Option<JobId> {
+        Some(JobId(self.reuse.as_ref()?.followed_job)).filter(|job| job.0 != 0)
+    }
+
+    /// Whether Spark may skip the execution. After the loss of a server, a client may have rows of the first run.
+    pub fn may_be_skipped(&self) -> bool {
+        !self.has_run_again && self.active_reuse().is_some_and(|it| it.skips_left > 0)
+    }
+
+    /// Whether the statement has no slot because Spark has skipped it, and not because a server was lost.
+    pub fn waits_after_skip(&self) -> bool {
+        let was_skipped = self
+            .reuse
+            .as_ref()
+            .is_some_and(|it| !it.first_operation_id.is_empty());
+        self.waits_again && was_skipped && !self.has_run_again
+    }
+}

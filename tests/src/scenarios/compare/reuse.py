@@ -1,0 +1,157 @@
+"""Reused results: the oracle is the same query, run again. Two users on two servers ask between all kinds of changes."""
+
+import json
+import re
+import urllib.request
+import uuid
+
+from formats import draw_statements
+from reads import draw_write, refresh_all
+from steps import Failure, Schema, Step, describe, differing, literal
+
+USERS = ["alice", "bob"]
+SETTINGS = {"spark.sql.session.timeZone": ["Asia/Tokyo", "America/Lima"], "spark.sql.ansi.enabled": ["true", "false"]}
+QUERIES = [
+    "SELECT * FROM %s",
+    "SELECT v, sum(id) FROM %s GROUP BY v",
+    "SELECT id FROM %s WHERE p = 'a'",
+    "SELECT hour(timestamp_seconds(id)), 1 / (id %% 7) FROM %s",
+    "SELECT shifted(id) FROM %s",
+    "SELECT id FROM %s WHERE id > least_id",
+    "SELECT id FROM %s WHERE id IN (SELECT id FROM own)",
+]
+
+
+class RestSession:
+    """A session of the REST API, because Libra stores no results of Spark Connect clients."""
+
+    def __init__(self, node, user):
+        self.node, self.id = node, None
+        self.headers = {"Authorization": f"Bearer {node.tokens[user]}", "X-Libra-Client-Session": str(uuid.uuid4())}
+
+    def call(self, method, path, body=None):
+        headers = self.headers | {"Content-Type": "application/json"}
+        request = urllib.request.Request(f"{self.node.rest}/api/v1/{path}", body and json.dumps(body).encode(), headers, method=method)
+        with urllib.request.urlopen(request) as response:
+            return json.loads(response.read() or "null")
+
+    def ask(self, text, reuse=True):
+        """Returns the ended statement."""
+        statement = self.call("POST", "sessions/default/statements?wait=40", {"code": text, "reuse": reuse})
+        while "completedAt" not in statement:
+            statement = self.call("GET", f"statements/{statement['jobId']}?wait=40")
+        self.id = statement["sessionId"]
+        return statement
+
+    def stop(self):
+        self.call("DELETE", f"sessions/{self.id}")
+
+
+def outcome(statement):
+    if error := statement.get("error"):
+        return Failure(error["errorClass"], error["message"])
+    return [str(statement["result"]["schema"]), *sorted(map(str, statement["result"]["rows"]))]
+
+
+class Reuse:
+    COUNTED = "queries with reuse"
+    SETTING = (
+        "Rights are on. `alice` and `bob` ask over REST, on two servers. Administrators write there as `first` and `second`. "
+        "`program` is a Spark without the plug-in."
+    )
+
+    def __init__(self, setup):
+        self.setup = setup
+        self.SETTING += f" allWritersUsePlugin is {str(setup.all_writers_use_plugin).lower()}."
+        setup.first.admin("settings", "set", "rights", "on")
+
+    def draw(self, dice):
+        statements = draw_statements(self.setup, dice, may_run_code=False)
+        statements.table_names, statements.folder_names = statements.table_names[:2], statements.folder_names[:2]
+        steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "change") for it in ("first", "second", "program")]
+        while not statements.tables:
+            steps.append(draw_write(self.setup, dice, statements, ["first", "second"]))
+        for user in USERS:
+            steps += self.draw_definitions(dice, statements, user)
+        queries = dice.sample(QUERIES, 2)
+        for _ in range(12):
+            if dice.random() < 0.5 or not statements.tables:
+                steps.append(draw_write(self.setup, dice, statements, ["first", "second"]))
+            else:
+                steps.append(self.draw_change(dice, statements, dice.choice(USERS)))
+            texts = ["TABLE mine"] + [query % name for query in queries for name in statements.tables]
+            steps += [Step(f"{dice.choice(USERS)}.ask({literal(text)})", "query") for text in dice.choices(texts, k=12)]
+        return steps
+
+    def draw_definitions(self, dice, statements, user):
+        table, number = statements.table().name, dice.randint(0, 2)
+        lines = [
+            ("first.sql", f"GRANT SELECT ON SCHEMA {{schema}} TO {user}"),
+            *[("first.sql", f"GRANT SELECT ON SCHEMA ice.{{schema}} TO {user}")] * statements.is_format,
+            ("first.sql", f"CREATE OR REPLACE VIEW mine AS SELECT id, current_user() AS me FROM {table} WHERE id > {number}"),
+            ("second.sql", f"CREATE OR REPLACE FUNCTION shifted(x BIGINT) RETURN x + {number}"),
+            (f"{user}.ask", f"CREATE OR REPLACE TEMP VIEW own AS SELECT id + {number} AS id FROM {table}"),
+            (f"{user}.ask", f"DECLARE OR REPLACE least_id = {number}"),
+        ]
+        return [Step(f"{call}({literal(text)})", "change") for call, text in lines]
+
+    def draw_change(self, dice, statements, user):
+        key = dice.choice(sorted(SETTINGS))
+        others = [
+            f'{user}.ask("SET {key} = {dice.choice(SETTINGS[key])}")',
+            f'{user}.ask("RESET")',
+            f'second.sql(f"REVOKE SELECT ON SCHEMA {{schema}} FROM {user}")',
+        ]
+        return dice.choice(self.draw_definitions(dice, statements, user) + [Step(it, "change") for it in others])
+
+    def compare(self, steps, counts):
+        setup = self.setup
+        with Schema(setup) as schema:
+            names = schema.names(
+                alice=session_on(schema, setup.first, "alice"),
+                bob=session_on(schema, setup.second, "bob"),
+                first=schema.session_on(setup.first, "admin"),
+                second=schema.session_on(setup.second, "admin"),
+                program=schema.session(setup.plain),
+            )
+            # What each query gives when it runs, until the next change.
+            computed = {}
+            for index, step in enumerate(steps):
+                if step.kind != "query":
+                    computed.clear()
+                    schema.run(step.code, names)
+                    if step.kind == "write of a program":
+                        refresh_all(schema, names, "first")
+                    continue
+                statement = eval(step.code, names)
+                counts[self.COUNTED] += 1
+                if not statement.get("reused"):
+                    computed[step.code] = outcome(statement)
+                    count_reason(counts, statement)
+                    continue
+                counts["reused results"] += 1
+                counts["results of the other user and server"] += "reusedFrom" not in statement
+                if step.code not in computed:
+                    computed[step.code] = outcome(eval(re.sub(r"\)$", ", reuse=False)", step.code), names))
+                if (wanted := computed[step.code]) != outcome(statement):
+                    return differing(index, f"a reused result, but {describe(wanted)} of a run", run=wanted, reused=outcome(statement))
+        return None
+
+
+def count_reason(counts, statement):
+    if "notReused" in statement:
+        counts[f"not reused: {statement['notReused']}"] += 1
+    elif "error" in statement:
+        counts["queries without the right" if "PERMISSION" in statement["error"]["errorClass"] else "queries that failed"] += 1
+
+
+def session_on(schema, node, user):
+    """Libra gives each new session to the emptiest server."""
+    for _ in range(100):
+        session = RestSession(node, user)
+        schema.sessions.append(session)
+        if node.spark.endswith(session.ask("SET spark.connect.grpc.binding.port")["result"]["rows"][0][1]):
+            node.admin("rights", "grant", "SELECT", "SCHEMA", schema.name, "--to", user)
+            assert session.ask(f"USE {schema.name}")["state"] == "succeeded"
+            return session
+    raise AssertionError(f"no session gets to {node.spark}")

@@ -1,0 +1,357 @@
+"""Tries to get a stale or forbidden result. `../rights/users.py` explains the arguments."""
+
+import sys
+import tempfile
+import time
+import traceback
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pyarrow
+import pyarrow.parquet
+
+sys.path.append(str(Path(__file__).parents[1] / "rights"))
+from users import DENIED, REST, TOKENS, call, flight_connection
+
+TIME_LIMIT = 90
+
+
+def submit(sql, user="admin", wait=0, **options):
+    return call(user, "POST", f"sessions/default/statements?wait={wait}", {"code": sql, **options})
+
+
+def current(statement):
+    return call("admin", "GET", f"statements/{statement['jobId']}")
+
+
+def until(what, look):
+    deadline = time.monotonic() + TIME_LIMIT
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"waited in vain until {what}"
+        time.sleep(0.05)
+    return found
+
+
+def ended(statement):
+    until(f"this ends: {statement}", lambda: "completedAt" in current(statement))
+    return current(statement)
+
+
+def run(sql, user="admin", **options):
+    statement = submit(sql, user, wait=40, **options)
+    statement = statement if "completedAt" in statement else ended(statement)
+    assert statement["state"] == "succeeded", statement
+    return statement
+
+
+def rows(statement):
+    return statement["result"]["rows"]
+
+
+def is_new(sql, wanted, user="admin", **options):
+    """The query runs, and then its result is reused."""
+    first, second = run(sql, user, **options), run(sql, user, **options)
+    assert "reused" not in first and second.get("reusedFrom") == first["jobId"], (first, second)
+    assert rows(first) == wanted and first["result"] == second["result"], (first, second)
+
+
+def is_refused(sql, reason, **options):
+    for statement in (run(sql, **options), run(sql, **options)):
+        assert "reused" not in statement and reason in statement.get("notReused", ""), statement
+
+
+def waiting(reason, sql, user="admin", **options):
+    statement = submit(sql, user, **options)
+    until(f"this waits for {reason}: {statement}", lambda: current(statement).get("waitingFor", {}).get("reason") == reason)
+    return statement
+
+
+def cancel(statement):
+    call("admin", "POST", f"statements/{statement['jobId']}/cancel")
+    assert ended(statement)["state"] == "cancelled"
+
+
+class CoresTaken:
+    """Inside the `with`, only the pool `interactive` gets a core."""
+
+    def __enter__(self):
+        self.sleeper = submit("SELECT reflect('java.lang.Thread', 'sleep', 600000L) FROM range(0, 2, 1, 2)")
+        until("the cores are taken", lambda: "usage" in current(self.sleeper))
+
+    def __exit__(self, *_):
+        cancel(self.sleeper)
+
+
+def folder_of(table):
+    return next(it[1] for it in rows(run(f"DESCRIBE EXTENDED {table}")) if it[0] == "Location").removeprefix("file:")
+
+
+def page(path, user="admin"):
+    headers = {"Authorization": f"Bearer {TOKENS[user]}", "Accept": "text/html, */*"}
+    with urllib.request.urlopen(urllib.request.Request(f"{REST}/{path}", headers=headers)) as response:
+        return response.read().decode()
+
+
+def writes_are_seen_also_in_subqueries_and_functions():
+    run("CREATE TABLE parts (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
+    run("CREATE TABLE spare USING parquet AS SELECT 7L AS id")
+    run("CREATE FUNCTION total() RETURN (SELECT sum(id) FROM parts)")
+    for changes, wanted in [
+        (["INSERT INTO parts VALUES (1, 1), (2, 2)"], 3),
+        (["ALTER TABLE parts DROP PARTITION (p = 1)"], 2),
+        (["TRUNCATE TABLE parts"], None),
+        (["DROP TABLE parts", "ALTER TABLE spare RENAME TO parts"], 7),
+        (["DROP TABLE parts", "CREATE TABLE parts USING parquet AS SELECT 8L AS id"], 8),
+    ]:
+        for sql in changes:
+            run(sql)
+        for sql in ("SELECT (SELECT sum(id) FROM parts) FROM one", "SELECT total() FROM one"):
+            is_new(sql, [[wanted]])
+
+
+def writes_of_other_programs_and_into_shared_folders_are_seen():
+    run("CREATE TABLE host USING parquet AS SELECT 1L AS id")
+    run("CREATE TABLE guest (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
+    run(f"ALTER TABLE guest ADD PARTITION (p = 1) LOCATION '{folder_of('host')}'")
+    queries = [f"SELECT sum(id) FROM {it}" for it in ("host", "guest WHERE p = 1", f"parquet.`{folder_of('host')}`")]
+
+    def write_from_outside():
+        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{folder_of('host')}/outside.parquet")
+        run("REFRESH TABLE host")
+
+    for change, wanted in [(lambda: None, 1), (lambda: run("INSERT INTO host VALUES (2)"), 3), (write_from_outside, 7)]:
+        change()
+        for sql in queries:
+            is_new(sql, [[wanted]])
+
+
+def only_the_partitions_of_the_query_are_listed():
+    run("CREATE TABLE days (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
+    with tempfile.TemporaryDirectory() as folder:
+        run(f"ALTER TABLE days ADD PARTITION (day = 1) PARTITION (day = 2) LOCATION '{folder}'")
+        is_new("SELECT count(*) FROM days WHERE day = 1", [[0]])
+        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{folder}/outside.parquet")
+        assert run("SELECT count(*) FROM days WHERE day = 1")["reused"]
+
+
+def views_variables_parameters_and_settings_count():
+    for body, wanted in [("(x + 1e16) - 1e16", 0.0), ("x + (1e16 - 1e16)", 1.0)]:
+        run(f"CREATE OR REPLACE VIEW brackets AS SELECT {body} AS x FROM (SELECT double(id) AS x FROM one)")
+        is_new("TABLE brackets", [[wanted]])
+    for value in (0, 9):
+        run(f"DECLARE OR REPLACE number = {value}")
+        is_new("SELECT number FROM one", [[value]])
+        is_new("SELECT :n FROM one", [[value]], parameters={"n": value})
+    for value, zone in [(0, "UTC"), (9, "Asia/Tokyo")]:
+        run(f"SET TIME ZONE '{zone}'")
+        is_new("SELECT hour(timestamp_seconds(id)) FROM one", [[value]])
+    run("RESET spark.sql.session.timeZone")
+
+
+def usual_plans_are_reused():
+    for sql in [
+        "WITH a AS (TABLE one), b AS (TABLE a) SELECT a.id FROM a JOIN b USING (id) WHERE EXISTS (SELECT 1 FROM one WHERE id = a.id)",
+        "WITH RECURSIVE r(n) AS (TABLE one UNION ALL SELECT n + 1 FROM r WHERE n < 2) SELECT min(n) FROM r",
+        "SELECT rank() OVER (ORDER BY sum(id)) FROM one GROUP BY ROLLUP (id) HAVING max(id) BETWEEN 0 AND 2 ORDER BY min(id) LIMIT 1",
+        "SELECT /*+ BROADCAST(one) */ x FROM one LATERAL VIEW explode(transform(array(id), n -> nullif(n, 2))) AS x",
+        "SELECT * FROM one PIVOT (count(id) FOR id IN (1))",
+        "SELECT id FROM one WHERE current_date() - INTERVAL 1 DAY > '2020-01-01' AND timestamp_seconds(id) < '2020-01-01 12:00'",
+    ]:
+        is_new(sql, [[1]])
+
+
+def what_can_change_by_itself_is_refused():
+    for value, reason in [
+        ("rand()", "rand()"),
+        ("now()", "now()"),
+        ("(SELECT unix_timestamp())", "current_timestamp()"),
+        ("aes_encrypt('a', '0123456789abcdef')", "aes_encrypt()"),
+        ("reflect('java.lang.System', 'nanoTime')", "reflect()"),
+        ("to_timestamp('now')", "present time"),
+        ("timestamp(nvl('now', ''))", "present time"),
+    ]:
+        is_refused(f"SELECT {value} FROM one", reason)
+    is_refused("SELECT * FROM one TABLESAMPLE (50 PERCENT)", "TABLESAMPLE")
+    is_refused("SELECT count(*) FROM range(9)", "no table")
+    is_refused("SELECT 1", "no table")
+    assert rows(run("SELECT TIMESTAMP'now' FROM one")) != rows(run("SELECT TIMESTAMP'now' FROM one"))
+    run("CACHE TABLE one")
+    is_refused("TABLE one", "Spark's cache")
+    run("UNCACHE TABLE one")
+
+
+def scripts_run_each_time_and_errors_stay_as_they_are():
+    run("CREATE TABLE log (id BIGINT) USING parquet")
+    for sql in 2 * ["BEGIN INSERT INTO log TABLE one; TABLE one; END", "FROM one INSERT INTO log SELECT id"]:
+        assert "reused" not in run(sql)
+    is_new("SELECT count(*) FROM log", [[4]])
+    for sql in ("SELECT nothing FROM one", "TABLE missing", "SELECT id / (id - 1) FROM one"):
+        found, wanted = (ended(submit(sql, reuse=it))["error"] for it in (True, False))
+        for error in (found, wanted):
+            error["message"] = error["message"].splitlines()[0]
+        assert found == wanted, (found, wanted)
+
+
+def each_user_gets_only_their_own_rows():
+    run("CREATE VIEW mine AS SELECT current_user() AS name FROM one")
+    run("GRANT SELECT ON mine TO alice, bob")
+    for sql in [
+        "TABLE mine",
+        "SELECT (SELECT current_user()) FROM one",
+        "WITH me AS (SELECT session_user() AS name) SELECT name FROM me, one",
+        "SELECT col1 FROM one, VALUES (current_user())",
+    ]:
+        for user in ("alice", "bob"):
+            is_new(sql, [[user]], user)
+        again = run(sql, "alice")
+        assert again["reused"] and rows(again) == [["alice"]], again
+
+
+def rights_are_checked_for_each_hit():
+    run("CREATE TABLE secret USING parquet AS SELECT 42 AS id")
+    source = run("TABLE secret")
+    assert ended(submit("TABLE secret", "bob"))["error"]["errorClass"] == DENIED
+    run("GRANT SELECT ON secret TO bob")
+    hit = run("TABLE secret", "bob")
+    assert hit["reused"] and "reusedFrom" not in hit and current(hit)["reusedFrom"] == source["jobId"], hit
+    assert "an equal query" in page(f"statements/{hit['jobId']}", "bob")
+    run("REVOKE SELECT ON secret FROM bob")
+    assert ended(submit("TABLE secret", "bob"))["error"]["errorClass"] == DENIED
+    assert until("the hit has its tables", lambda: current(hit).get("reads")) == ["spark_catalog.default.secret"]
+
+
+def a_column_cannot_pose_as_a_hit():
+    call("admin", "PATCH", "pools/low-priority", {"maxRunning": 1})
+    with CoresTaken():
+        waiting("core", "TABLE one", pool="low-priority", reuse=False)
+        statement = waiting("pool-limit", "TABLE secret", "bob", pool="low-priority")
+        run(f"CREATE TEMP VIEW secret AS SELECT id AS `libra-skipped-{statement['operationId']}` FROM one", "bob")
+    assert rows(ended(statement)) == [[1]]
+    call("admin", "PATCH", "pools/low-priority", {"maxRunning": None})
+
+
+def equal_queries_run_once_and_harm_no_follower():
+    sql, failing = "SELECT id + 1 FROM one", "SELECT raise_error(string(id)) FROM one"
+    run("TABLE one")
+    with CoresTaken():
+        assert run("TABLE one")["reused"]
+        first = waiting("core", sql)
+        followers = [waiting("equal-query", sql, user) for user in 6 * ["alice", "bob"]]
+        assert "reconnecting" not in current(followers[0])
+        cancel(followers.pop())
+        assert ended(submit(sql, timeoutSeconds=1))["error"]["errorClass"] == "LIBRA_TIMEOUT"
+        cancel(first)
+        failed = [waiting("core", failing), waiting("equal-query", failing, "bob")]
+        waiting("core", "SELECT id + 2 FROM one", pool="low-priority")
+        assert "reused" not in run("SELECT id + 2 FROM one", pool="interactive")
+    followers = [ended(it) for it in followers]
+    assert all(rows(it) == [[2]] for it in followers) and sum("reused" not in it for it in followers) == 1, followers
+    assert all(ended(it)["state"] == "failed" for it in failed)
+    assert current(failed[1])["operationId"] != failed[1]["operationId"], "the follower has an error of its own"
+    with ThreadPoolExecutor(8) as threads:
+        at_once = list(threads.map(lambda user: run("SELECT id + 3 FROM one", user), 4 * ["alice", "bob"]))
+    assert sum("reused" not in it for it in at_once) == 1, at_once
+
+
+def a_change_during_the_run_leaves_no_result():
+    run("CREATE TABLE growing USING parquet AS TABLE one")
+    sql = "SELECT count(*) FROM growing"
+    with CoresTaken():
+        before = waiting("core", sql)
+        run("INSERT INTO growing VALUES (2)", pool="interactive")
+        after = waiting("core", sql)
+    assert "while it ran" in ended(before)["notReused"] and rows(ended(after)) == [[2]]
+    assert run(sql)["reusedFrom"] == after["jobId"]
+    with CoresTaken():
+        statement = waiting("core", "TABLE growing")
+        run("SET spark.sql.ansi.enabled = false")
+        run("RESET spark.sql.ansi.enabled")
+    assert "while it ran" in ended(statement)["notReused"]
+
+
+def flight_reads_reused_results_and_cut_ones_are_refused():
+    sql = "SELECT r.id FROM one, range(3000) r"
+
+    def by_flight(**headers):
+        with flight_connection("alice") as connection, connection.cursor() as cursor:
+            cursor.adbc_statement.set_options(**{f"adbc.flight.sql.rpc.call_header.x-libra-{k}": v for k, v in headers.items()})
+            cursor.execute(sql)
+            assert sorted(cursor.fetch_arrow_table()["id"].to_pylist()) == list(range(3000))
+        return ended(call("alice", "GET", "statements?limit=1")["statements"][0])
+
+    run(sql)
+    assert by_flight()["reused"]
+    assert "switched" in by_flight(reuse="false")["notReused"]
+    call("admin", "PATCH", "settings", {"results.max-rows": "100"})
+    is_refused(sql, "results.max-rows")
+    assert "results.max-rows" in by_flight()["notReused"]
+    call("admin", "PATCH", "settings", {"results.max-rows": None})
+
+
+def reuse_can_be_switched_off():
+    is_refused("TABLE one", "switched", reuse=False)
+    assert "allowed: true or false" in ended(submit("SET spark.libra.reuseResults = no"))["error"]["message"]
+    run("SET spark.libra.reuseResults = false")
+    is_refused("TABLE one", "spark.libra.reuseResults")
+    run("SET spark.libra.reuseResults = true")
+    for value in ("false", "true"):
+        call("admin", "PATCH", "settings", {"results.reuse": value})
+        assert ("reused" in run("TABLE one")) == (value == "true")
+
+
+def people_see_it():
+    until("the usage shows it", lambda: any(it["savedCoreSeconds"] > 0 < it["reusedResults"] for it in call("bob", "GET", "usage")["usage"]))
+    assert "TABLESAMPLE can give" in page("usage") and "TABLESAMPLE" not in page("usage", "bob")
+    hits = next(it for it in page("metrics").splitlines() if it.startswith('libra_result_reuse_total{outcome="hit"}'))
+    assert int(hits.split()[1]) > 30, hits
+
+
+def an_expired_result_is_computed_again():
+    source, older, hit = map(run, ["SELECT id + 4 FROM one", "SELECT 1", "SELECT id + 4 FROM one"])
+    call("admin", "PATCH", "settings", {"results.retention-statements": "1"})
+    until("older results are deleted", lambda: rows(current(older)) == [])
+    assert rows(current(hit)) == [[5]]
+    run("SELECT 1")
+    until("the result is deleted", lambda: rows(current(source)) == [])
+    call("admin", "PATCH", "settings", {"results.retention-statements": None})
+    is_new("SELECT id + 4 FROM one", [[5]])
+
+
+def main():
+    run("CREATE TABLE one USING parquet AS SELECT 1L AS id")
+    run("GRANT SELECT ON one TO alice, bob")
+    # A text such as '12:00' means today, in any time zone. So its result lasts only until the next minute.
+    time_of_day = "SELECT timestamp(concat(id, ':00')) FROM one"
+    until("a hit within one minute", lambda: run(time_of_day).get("reused"))
+    minute = time.time() // 60
+    failures = 0
+    for check in [
+        writes_are_seen_also_in_subqueries_and_functions,
+        writes_of_other_programs_and_into_shared_folders_are_seen,
+        only_the_partitions_of_the_query_are_listed,
+        views_variables_parameters_and_settings_count,
+        usual_plans_are_reused,
+        what_can_change_by_itself_is_refused,
+        scripts_run_each_time_and_errors_stay_as_they_are,
+        each_user_gets_only_their_own_rows,
+        rights_are_checked_for_each_hit,
+        a_column_cannot_pose_as_a_hit,
+        equal_queries_run_once_and_harm_no_follower,
+        a_change_during_the_run_leaves_no_result,
+        flight_reads_reused_results_and_cut_ones_are_refused,
+        reuse_can_be_switched_off,
+        people_see_it,
+    ]:
+        try:
+            check()
+        except Exception:
+            traceback.print_exc()
+            failures += 1
+    until("the next minute", lambda: time.time() // 60 > minute)
+    assert "reused" not in run(time_of_day)
+    an_expired_result_is_computed_again()
+    assert failures == 0, f"{failures} checks have failed"
+
+
+main()

@@ -1,0 +1,145 @@
+//! Queries get the results of equal ones, but never a stale one. `libra-chaos compare` checks that with random statements.
+
+use std::time::UNIX_EPOCH;
+
+use anyhow::{Result, ensure};
+use libra_tests::harness::{
+    Api, Cluster, Libra, Profile, SparkBuilder, SparkServer, Statement, Submit, until,
+};
+use libra_tests::scene::{TIME_LIMIT, session_owned_by, succeeded};
+
+use crate::rights::run_with_rights;
+
+const QUERY: &str = "SELECT id FROM numbers ORDER BY id";
+
+/// The date is in each key. So this Spark has a time zone in which it is noon.
+async fn start_at_noon(spark: SparkBuilder) -> Result<SparkServer> {
+    let hour = i64::try_from(UNIX_EPOCH.elapsed()?.as_secs() / 3_600 % 24)?;
+    let zone = format!("{:+03}:00", 12 - hour);
+    spark
+        .conf("spark.sql.session.timeZone", &zone)
+        .with_plugin()
+        .start()
+        .await
+}
+
+async fn run_attacks(spark: SparkBuilder, inline_bytes: &str) -> Result<()> {
+    let spark = start_at_noon(spark).await?;
+    let node = Libra::on(&spark.endpoint()).set("libra.results.inline-bytes", inline_bytes);
+    run_with_rights(node, "real/reuse/attacks.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn real_a_reused_result_is_never_stale_or_forbidden() -> Result<()> {
+    run_attacks(SparkServer::builder(), "1KiB").await
+}
+
+#[tokio::test]
+async fn long_real_reuse_is_right_with_kept_file_lists_and_without_inline_results() -> Result<()> {
+    let spark = SparkServer::builder()
+        .conf("spark.libra.allWritersUsePlugin", "true")
+        .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
+    run_attacks(spark, "0").await
+}
+
+async fn run(api: &Api, session: &str, sql: &str) -> Result<Statement> {
+    let statement = api.run(session, &Submit::sql(sql), 3 * TIME_LIMIT).await?;
+    succeeded(&statement)?;
+    Ok(statement)
+}
+
+/// Submits [`QUERY`], and returns its id once it waits for this reason.
+async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String> {
+    let job = api.submit(session, &Submit::sql(QUERY)).await?.job_id;
+    until(reason, TIME_LIMIT, || async {
+        Ok(serde_json::json!(api.statement(&job).await?.waiting_for)["reason"] == reason)
+    })
+    .await?;
+    Ok(job)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> Result<()> {
+    let spark = start_at_noon(SparkServer::builder()).await?;
+    let cluster = Cluster::on(&spark.endpoint())
+        .isolated(40)
+        .profile(Profile::Patient);
+    let mut cluster = cluster.start().await?;
+    let (first, second) = (
+        session_owned_by(&cluster, 1).await?,
+        session_owned_by(&cluster, 2).await?,
+    );
+    let api = cluster.api(3)?.clone();
+    run(
+        &api,
+        &first,
+        "CREATE TABLE numbers USING parquet AS SELECT id FROM range(5000)",
+    )
+    .await?;
+    let sleep =
+        Submit::sql("SELECT reflect('java.lang.Thread', 'sleep', 600000L) FROM range(0, 2, 1, 2)");
+    let blocker = api.submit(&first, &sleep).await?.job_id;
+    until("the cores to be taken", TIME_LIMIT, || async {
+        Ok(api.statement(&blocker).await?.usage.is_some())
+    })
+    .await?;
+    let source = submit_waiting(&api, &first, "core").await?;
+    let follower = submit_waiting(&api, &second, "equal-query").await?;
+    for (node, session) in [(1, &first), (2, &second)] {
+        cluster.kill9(node)?;
+        until("another owner", TIME_LIMIT, || async {
+            Ok(api
+                .session(session)
+                .await
+                .is_ok_and(|it| it.owner.node_id != node))
+        })
+        .await?;
+        cluster.restart(node).await?;
+    }
+    api.cancel(&first, &blocker).await?;
+    let ended = api.ended(&follower, TIME_LIMIT).await?;
+    ensure!(ended.reused_from.as_ref() == Some(&source), "{ended:?}");
+    let rows = api.csv(&source).await?;
+    ensure!(rows.lines().count() == 5001);
+
+    // A node dies after Spark has skipped a query, and before the registry knows it.
+    let victim = 1;
+    cluster.kill9(victim)?;
+    cluster
+        .node_mut(victim)?
+        .set_env("FAILPOINTS", Some("skipped-not-committed=return(kill)"));
+    cluster.restart(victim).await?;
+    let session = session_owned_by(&cluster, victim).await?;
+    let job = api.submit(&session, &Submit::sql(QUERY)).await?.job_id;
+    until("the hit", TIME_LIMIT, || async {
+        Ok(api
+            .statement(&job)
+            .await
+            .is_ok_and(|it| it.reused.is_some()))
+    })
+    .await?;
+    let hit = api.statement(&job).await?;
+    ensure!(hit.owner_node_id != victim, "{hit:?}");
+    cluster.kill9(victim)?;
+    for node in cluster.running() {
+        ensure!(cluster.api(node)?.csv(&hit.job_id).await? == rows);
+    }
+
+    // All copies of the result are lost, but the registry does not know that.
+    for node in cluster.ids() {
+        cluster.kill9(node)?;
+        cluster.node_mut(node)?.set_env("FAILPOINTS", None);
+        std::fs::remove_dir_all(cluster.node(node)?.data_dir().join("results"))?;
+    }
+    cluster.start_all()?;
+    cluster.wait_ready().await?;
+    for reused in [None, Some(true)] {
+        let statement = run(&api, &second, QUERY).await?;
+        ensure!(
+            statement.reused == reused && api.csv(&statement.job_id).await? == rows,
+            "{statement:?}"
+        );
+    }
+    cluster.until_registries_equal().await
+}
