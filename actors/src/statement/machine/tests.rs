@@ -672,6 +672,7 @@ fn possible(action: &Action, choice: usize) -> Event {
         Action::Finish { .. }
         | Action::SessionLost { .. }
         | Action::Leave { .. }
+        | Action::ReportSkip
         | Action::Stop => Event::Waited,
     }
 }

@@ -14,7 +14,8 @@ use libra_proto::admin::{
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
 use libra_proto::registry::{DefaultSession, TableLocks};
-use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL, Registry};
+use libra_proto::types::REUSE_LEVEL;
+use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 

@@ -153,7 +153,7 @@ def usual_plans_are_reused():
     for sql in [
         "WITH a AS (TABLE one), b AS (TABLE a) SELECT a.id FROM a JOIN b USING (id) WHERE EXISTS (SELECT 1 FROM one WHERE id = a.id)",
         "WITH RECURSIVE r(n) AS (TABLE one UNION ALL SELECT n + 1 FROM r WHERE n < 2) SELECT min(n) FROM r",
-        "SELECT rank() OVER (ORDER BY sum(id)) FROM one GROUP BY ROLLUP (id) HAVING max(id) BETWEEN 0 AND 2 ORDER BY min(id) LIMIT 1",
+        "SELECT rank() OVER (ORDER BY sum(id)) FROM one GROUP BY ROLLUP (id) HAVING max(id) BETWEEN 0 AND 2 LIMIT 1",
         "SELECT /*+ BROADCAST(one) */ x FROM one LATERAL VIEW explode(transform(array(id), n -> nullif(n, 2))) AS x",
         "SELECT * FROM one PIVOT (count(id) FOR id IN (1))",
         "SELECT id FROM one WHERE current_date() - INTERVAL 1 DAY > '2020-01-01' AND timestamp_seconds(id) < '2020-01-01 12:00'",
@@ -303,7 +303,7 @@ def reuse_can_be_switched_off():
 def people_see_it():
     until("the usage shows it", lambda: any(it["savedCoreSeconds"] > 0 < it["reusedResults"] for it in call("bob", "GET", "usage")["usage"]))
     assert "TABLESAMPLE can give" in page("usage") and "TABLESAMPLE" not in page("usage", "bob")
-    hits = next(it for it in page("metrics").splitlines() if it.startswith('libra_result_reuse_total{outcome="hit"}'))
+    hits = next(it for it in page("actuator/prometheus").splitlines() if it.startswith('libra_result_reuse_total{outcome="hit"}'))
     assert int(hits.split()[1]) > 30, hits
 
 

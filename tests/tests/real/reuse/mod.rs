@@ -127,8 +127,10 @@ async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> 
     }
 
     // All copies of the result are lost, but the registry does not know that.
-    for node in cluster.ids() {
+    for node in cluster.running() {
         cluster.kill9(node)?;
+    }
+    for node in cluster.ids() {
         cluster.node_mut(node)?.set_env("FAILPOINTS", None);
         std::fs::remove_dir_all(cluster.node(node)?.data_dir().join("results"))?;
     }

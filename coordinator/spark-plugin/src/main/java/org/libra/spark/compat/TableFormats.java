@@ -92,8 +92,10 @@ public final class TableFormats {
     }
     Object metadata = callGetterChain(base, "operations", "current");
     return callGetterChain(metadata, "uuid")
-        + " " + callGetterChain(metadata, "metadataFileLocation")
-        + " " + callGetterChain(table, "snapshotId");
+        + " "
+        + callGetterChain(metadata, "metadataFileLocation")
+        + " "
+        + callGetterChain(table, "snapshotId");
   }
 
   private static boolean isIcebergMetadataTable(Object table) {
@@ -121,8 +123,8 @@ public final class TableFormats {
             ? privateField(table, "table")
             : callGetterChain(table, "table");
     if (isIcebergMetadataTable(base)) {
-base = callGetterChain(base, "table");
-}
+      base = callGetterChain(base, "table");
+    }
     return new IcebergTable(callGetterChain(base, "name"), callGetterChain(base, "properties"));
   }
 

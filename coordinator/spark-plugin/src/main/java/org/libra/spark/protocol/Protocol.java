@@ -19,7 +19,7 @@ public final class Protocol {
           "promises",
           "stopped-write",
           "reserves",
-"reuse");
+          "reuse");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or

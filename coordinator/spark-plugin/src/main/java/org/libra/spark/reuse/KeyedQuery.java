@@ -5,7 +5,7 @@ import java.io.InterruptedIOException;
 import java.nio.channels.ClosedByInterruptException;
 import java.util.Map;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
-import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation$;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ParsedStatement;
 import org.apache.spark.sql.classic.SparkSession;
@@ -148,7 +148,8 @@ final class KeyedQuery {
 
   private String computeKey(ResultKey.Plans plans, long since) {
     try {
-      return session.withActive(() -> ResultKey.of(request.query() + text, plans, session, registry, since));
+      return session.withActive(
+          () -> ResultKey.of(request.query() + text, plans, session, registry, since));
     } catch (NotReusable refusal) {
       throw refusal;
     } catch (Exception | StackOverflowError error) {
@@ -179,7 +180,7 @@ final class KeyedQuery {
   private LogicalPlan skip(String equalOperation) {
     report = new Report(key, "", true, equalOperation);
     String column = Protocol.SKIPPED_COLUMN_PREFIX + self.operation();
-    LogicalPlan plan = LocalRelation.apply(new StructType().add(column, DataTypes.BooleanType));
+    LogicalPlan plan = LocalRelation$.MODULE$.apply(new StructType().add(column, DataTypes.BooleanType));
     plan.setAnalyzed();
     return plan;
   }
@@ -208,7 +209,8 @@ final class KeyedQuery {
     if (report == null && optimized != null) {
       try {
         refuseCachedRows(optimized);
-        String now = computeKey(new ResultKey.Plans(normalized, () -> optimized), System.nanoTime());
+        String now =
+            computeKey(new ResultKey.Plans(normalized, () -> optimized), System.nanoTime());
         if (hasSessionChanged || !now.equals(key)) {
           throw new NotReusable("a table, a setting or the time changed while it ran");
         }

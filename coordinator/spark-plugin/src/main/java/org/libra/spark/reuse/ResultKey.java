@@ -2,18 +2,15 @@ package org.libra.spark.reuse;
 
 import java.io.Serializable;
 import java.util.HashMap;
-import java.util.Map;
 import java.util.Locale;
+import java.util.Map;
 import java.util.TimeZone;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.SerializationUtils;
-import org.apache.spark.unsafe.types.UTF8String;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.analysis.ResolvedInlineTable;
 import org.apache.spark.sql.catalyst.catalog.SQLFunction;
-import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.CommonExpressionId;
 import org.apache.spark.sql.catalyst.expressions.ExprId;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -38,6 +35,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.Decimal;
 import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.ObjectType;
+import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.tables.TableSettings;
@@ -89,7 +87,8 @@ final class ResultKey {
    * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
    * @throws NotReusable if an equal key would not prove an equal result
    */
-  static String of(String query, Plans plans, SparkSession session, LockRegistryClient registry, long since) {
+  static String of(
+      String query, Plans plans, SparkSession session, LockRegistryClient registry, long since) {
     ResultKey key = new ResultKey(session, registry, since);
     key.digest.add(query);
     key.add(plans.normalized());
@@ -170,7 +169,9 @@ final class ResultKey {
     } else if (plan instanceof CTERelationDef definition) {
       addId(definition.id());
       add(definition.child());
-    } else if (plan instanceof CTERelationRef || plan instanceof UnionLoop || plan instanceof UnionLoopRef) {
+    } else if (plan instanceof CTERelationRef
+        || plan instanceof UnionLoop
+        || plan instanceof UnionLoopRef) {
       addId(plan.productElement(0));
       addFields(plan, 1);
     } else if (plan instanceof Sample) {
@@ -226,7 +227,9 @@ final class ResultKey {
 
   private void addData(Object value) {
     digest.addBytes(
-        value instanceof UTF8String text ? text.getBytes() : SerializationUtils.serialize((Serializable) value));
+        value instanceof UTF8String text
+            ? text.getBytes()
+            : SerializationUtils.serialize((Serializable) value));
   }
 
   private void addId(Object id) {

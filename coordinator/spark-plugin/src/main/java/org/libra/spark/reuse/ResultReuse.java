@@ -31,7 +31,6 @@ import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
-import scala.runtime.BoxedUnit;
 
 /**
  * Connects each {@link KeyedQuery} to its requests and to Spark's planning. The plug-in stores no
@@ -51,12 +50,15 @@ public final class ResultReuse {
   public static void install(SparkSessionExtensions extensions) {
     // Spark sends the schema right after the analysis. So the decision is made in the parser.
     extensions.injectParser((session, parser) -> wrapParser(parser, (SparkSession) session));
-    extensions.injectHintResolutionRule(session -> observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
+    extensions.injectHintResolutionRule(
+        session -> observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
     extensions.injectPlanNormalizationRule(
-        session -> observer(plan -> {
-          watchSettings(plan, (SparkSession) session);
-          current().ifPresent(query -> query.onNormalized(plan));
-        }));
+        session ->
+            observer(
+                plan -> {
+                  watchSettings(plan, (SparkSession) session);
+                  current().ifPresent(query -> query.onNormalized(plan));
+                }));
     extensions.injectPlannerStrategy(
         session ->
             new SparkStrategy() {
@@ -78,9 +80,14 @@ public final class ResultReuse {
         String text = execute.getPlan().getRoot().getSql().getQuery();
         QUERIES.putIfAbsent(
             execute.getSessionId() + "/" + execute.getOperationId(),
-            new KeyedQuery(Json.read(json, ReuseMessages.Request.class), text, execute.getOperationId(), pool));
+            new KeyedQuery(
+                Json.read(json, ReuseMessages.Request.class),
+                text,
+                execute.getOperationId(),
+                pool));
       } catch (IOException error) {
-        LOG.warn("a query runs without reuse, because its header {} is not valid", HEADER.name(), error);
+        LOG.warn(
+            "a query runs without reuse, because its header {} is not valid", HEADER.name(), error);
       }
     } else if (message instanceof ReleaseExecuteRequest release && release.hasReleaseAll()) {
       Optional.ofNullable(QUERIES.remove(release.getSessionId() + "/" + release.getOperationId()))
@@ -107,7 +114,9 @@ public final class ResultReuse {
         (method, arguments, original) -> {
           Object parsed = original.run();
           return method.getName().startsWith("parsePlan") && parsed instanceof LogicalPlan plan
-              ? current().map(query -> query.planFor((String) arguments[0], plan, session)).orElse(plan)
+              ? current()
+                  .map(query -> query.planFor((String) arguments[0], plan, session))
+                  .orElse(plan)
               : parsed;
         });
   }

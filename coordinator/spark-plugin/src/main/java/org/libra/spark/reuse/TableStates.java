@@ -2,10 +2,10 @@ package org.libra.spark.reuse;
 
 import java.io.IOException;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.Locale;
 import java.util.function.Supplier;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
@@ -39,7 +39,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * plug-in. The files alone miss a file that is replaced within one tick of the file system's clock.
  */
 final class TableStates {
-  private static final Seq<Expression> NO_FILTERS = CollectionConverters.asScala(List.<Expression>of()).toList();
+  private static final Seq<Expression> NO_FILTERS =
+      CollectionConverters.asScala(List.<Expression>of()).toList();
 
   /** With these options, the rows depend on more than the files: on luck, or on another file. */
   private static final Set<String> UNSAFE_OPTIONS =
@@ -109,7 +110,8 @@ final class TableStates {
   private void addOptions(Map<String, String> options) {
     options.forEach(
         (name, value) -> {
-          if (UNSAFE_OPTIONS.contains(name.toLowerCase(Locale.ROOT)) && !"false".equalsIgnoreCase(value)) {
+          if (UNSAFE_OPTIONS.contains(name.toLowerCase(Locale.ROOT))
+              && !"false".equalsIgnoreCase(value)) {
             throw new NotReusable("a table has the option " + name);
           }
         });
@@ -148,9 +150,19 @@ final class TableStates {
   }
 
   private void collectFiles(Object table, FileIndex index) {
-    for (PartitionDirectory folder : CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
+    for (PartitionDirectory folder :
+        CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
       for (FileStatusWithMetadata file : CollectionConverters.asJava(folder.files())) {
-        files.add(table + " " + file.getPath() + " " + file.getLen() + " " + file.getModificationTime() + " " + folder.values());
+        files.add(
+            table
+                + " "
+                + file.getPath()
+                + " "
+                + file.getLen()
+                + " "
+                + file.getModificationTime()
+                + " "
+                + folder.values());
       }
     }
   }

@@ -13,20 +13,17 @@ import org.apache.spark.sql.catalyst.expressions.Cast;
 import org.apache.spark.sql.catalyst.expressions.CurrentDate;
 import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
 import org.apache.spark.sql.catalyst.expressions.Expression;
-import org.apache.spark.sql.catalyst.expressions.PlanExpression;
 import org.apache.spark.sql.catalyst.expressions.RuntimeReplaceable;
 import org.apache.spark.sql.catalyst.expressions.TimeZoneAwareExpression;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.catalyst.util.DateTimeUtils;
 import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.StringType;
-import org.apache.spark.sql.types.TimestampNTZType;
-import org.apache.spark.sql.types.TimestampType;
-import org.apache.spark.sql.types.VariantType;
-import org.apache.spark.sql.types.DatetimeType;
 import org.apache.spark.sql.types.DateType;
+import org.apache.spark.sql.types.DatetimeType;
+import org.apache.spark.sql.types.StringType;
 import org.apache.spark.sql.types.TimeType;
+import org.apache.spark.sql.types.VariantType;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -89,12 +86,15 @@ final class VolatileExpressions {
   private void checkCast(Cast cast) {
     Expression source = cast.child();
     if (!cast.dataType().existsRecursively(VolatileExpressions::isTimestamp)
-        || !source.dataType().existsRecursively(it -> it instanceof StringType || it instanceof VariantType)) {
+        || !source
+            .dataType()
+            .existsRecursively(it -> it instanceof StringType || it instanceof VariantType)) {
       return;
     }
     if (source.references().nonEmpty()) {
       parsesTimestamps = true;
-    } else if (!source.foldable() || !BEGINS_WITH_YEAR.matcher(String.valueOf(source.eval(null))).matches()) {
+    } else if (!source.foldable()
+        || !BEGINS_WITH_YEAR.matcher(String.valueOf(source.eval(null))).matches()) {
       throw new NotReusable("a text that is cast to a timestamp can mean the present time");
     }
   }
@@ -108,6 +108,8 @@ final class VolatileExpressions {
     Instant now = Instant.now();
     // A text can name any time zone, so a new day can begin in any minute.
     return (parsesTimestamps ? now.truncatedTo(ChronoUnit.MINUTES).toString() : "")
-        + zones.stream().map(zone -> LocalDate.ofInstant(now, DateTimeUtils.getZoneId(zone))).toList();
+        + zones.stream()
+            .map(zone -> LocalDate.ofInstant(now, DateTimeUtils.getZoneId(zone)))
+            .toList();
   }
 }

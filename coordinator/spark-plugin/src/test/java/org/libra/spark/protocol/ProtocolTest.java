@@ -50,8 +50,8 @@ class ProtocolTest {
           entry("session-not-restored", SessionMessages.RestoreFailure.class),
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("reuse-request", ReuseMessages.Request.class),
-entry("reuse-report", ReuseMessages.Report.class),
-entry("state", PoolsAndRightsUpdate.class));
+          entry("reuse-report", ReuseMessages.Report.class),
+          entry("state", PoolsAndRightsUpdate.class));
 
   private static ObjectNode example(String name) throws IOException {
     return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());
@@ -105,7 +105,8 @@ entry("state", PoolsAndRightsUpdate.class));
             Protocol.SESSION_CHANGES_KEY_PREFIX,
             Protocol.LOCK_EXCHANGE_KEY,
             Protocol.PROMISES_KEY,
-            Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX, Protocol.REUSE_KEY_PREFIX);
+            Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX,
+            Protocol.REUSE_KEY_PREFIX);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,
@@ -115,7 +116,8 @@ entry("state", PoolsAndRightsUpdate.class));
             Protocol.USER_HEADER,
             Protocol.CALLER_HEADER,
             Protocol.CANCEL_JOBS_ONLY_HEADER,
-            Protocol.LOCK_STORAGE_HEADER, Protocol.REUSE_HEADER);
+            Protocol.LOCK_STORAGE_HEADER,
+            Protocol.REUSE_HEADER);
     assertEquals(
         example("names"),
         TREES.valueToTree(

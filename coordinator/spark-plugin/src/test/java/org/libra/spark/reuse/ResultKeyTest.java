@@ -1,5 +1,8 @@
 package org.libra.spark.reuse;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -15,8 +18,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.common.LocalSpark;
 import scala.jdk.javaapi.CollectionConverters;
-import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 /** Tests the key with Spark's examples of all its functions. So a new function is tested too. */
 class ResultKeyTest {
@@ -69,8 +70,10 @@ class ResultKeyTest {
 
   private static List<String> examples() {
     List<String> examples = new ArrayList<>();
-    for (FunctionIdentifier name : CollectionConverters.asJava(FunctionRegistry.builtin().listFunction())) {
-      Matcher example = EXAMPLE.matcher(FunctionRegistry.builtin().lookupFunction(name).get().getExamples());
+    for (FunctionIdentifier name :
+        CollectionConverters.asJava(FunctionRegistry.builtin().listFunction())) {
+      Matcher example =
+          EXAMPLE.matcher(FunctionRegistry.builtin().lookupFunction(name).get().getExamples());
       example.results().forEach(it -> examples.add(it.group(1)));
     }
     return examples;
@@ -83,6 +86,7 @@ class ResultKeyTest {
 
   private static String key(SparkSession spark, String sql) {
     QueryExecution query = spark.sql("SELECT * FROM (" + sql + "), empty").queryExecution();
-    return ResultKey.of("", new ResultKey.Plans(query.normalized(), query::optimizedPlan), spark, null, 0);
+    return ResultKey.of(
+        "", new ResultKey.Plans(query.normalized(), query::optimizedPlan), spark, null, 0);
   }
 }
