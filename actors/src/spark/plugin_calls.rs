@@ -79,6 +79,8 @@ pub(super) const OLD_PLUGIN: [&str; 2] = [
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
+/// For a result key, the plug-in may have to list all partitions of a large table.
+const REUSE_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
 /// After this time, this module stops resending a refused statement, because the session may have another owner by
@@ -291,7 +293,7 @@ impl Client {
     /// The result key of a query that has sent its last response, or why it has none.
     pub(super) async fn reuse_report(&self, session_id: &str, operation_id: &str) -> ReuseReport {
         let key = format!("{REUSE_KEY}{session_id}/{operation_id}");
-        match self.ask_if_supported(REUSE_FEATURE, key).await {
+        match self.ask_within(REUSE_LIMIT, REUSE_FEATURE, key).await {
             Ok(Some(Some(report))) => report,
             Ok(None) => ReuseReport::refused("Spark has no plug-in of this version of Libra"),
             Ok(Some(None)) | Err(_) => ReuseReport::refused("Spark did not report its key"),
@@ -317,10 +319,20 @@ impl Client {
         feature: &str,
         key: String,
     ) -> Result<Option<T>, SparkError> {
+        self.ask_within(CALL_LIMIT, feature, key).await
+    }
+
+    async fn ask_within<T: DeserializeOwned>(
+        &self,
+        limit: Duration,
+        feature: &str,
+        key: String,
+    ) -> Result<Option<T>, SparkError> {
         if !self.has_feature(feature).await? {
             return Ok(None);
         }
-        let answer = self.ask_plugin(key).await?;
+        let get = GetOption { keys: vec![key] };
+        let answer = self.call_plugin(OpType::GetOption(get), limit).await?;
         answer.map(|answer| self.read(&answer)).transpose()
     }
 

@@ -190,7 +190,10 @@ impl ActiveRestore<'_> {
             Some(Entity::Statement(statement)) => {
                 counted.statements += 1;
                 counted.outcomes_unknown += u64::from(!statement.state().has_ended());
-                let result = statement.result.as_ref();
+                let result = statement
+                    .result
+                    .as_ref()
+                    .filter(|_| statement.reused_from().is_none());
                 let is_lost = result.is_some_and(|it| it.rows > 0 && it.inline.is_empty());
                 counted.results_lost += u64::from(is_lost);
             }

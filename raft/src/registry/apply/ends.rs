@@ -95,7 +95,8 @@ impl Step<'_> {
         let Ok(statement) = self.statement(job) else {
             return;
         };
-        if !may_become(statement, end.state) {
+        // A follower can end with the statement before it in the caller's list.
+        if statement.state().has_ended() || !may_become(statement, end.state) {
             return;
         }
         let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);

@@ -179,7 +179,8 @@ impl Step<'_> {
                 continue;
             };
             let runs = !waits_for_slot(statement);
-            if statement.left_behind_in.is_some() {
+            // A follower can have got its result in an earlier round of this loop.
+            if statement.left_behind_in.is_some() || statement.state().has_ended() {
                 continue;
             }
             if runs && command.is_drain && command.left_behind.contains(&job.0) {

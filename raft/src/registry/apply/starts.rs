@@ -129,14 +129,14 @@ impl Step<'_> {
         }
         let waits = waits_for_slot(statement);
         let id = statement.session_id.clone();
-        let error = timeout_error(statement);
+
         self.registry.update_statement(job, |statement| {
             statement.timed_out_at_ms = now;
             statement.exceeded_limit = exceeded_limit;
         });
         self.statement_changed(job, &id);
-        if waits {
-            self.end(job, End::failed(error));
+        if waits && let Ok(statement) = self.statement(job) {
+            self.end(job, End::failed(timeout_error(statement)));
         }
         true
     }

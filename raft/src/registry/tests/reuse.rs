@@ -159,6 +159,16 @@ fn nobody_waits_for_a_result_that_is_too_large_or_for_a_follower() {
 }
 
 #[test]
+fn a_follower_ends_once_if_its_session_is_lost_after_a_third_query_has_stored_the_result() {
+    let mut bench = bench(3);
+    skip(&mut bench, 2, "key", 1);
+    bench.done(Kind::Finish(stores(3, "key")));
+    let lost = bench.session("a").spark_session_id.clone();
+    bench.done(reset("a", 1, &lost, "next"));
+    assert_eq!((bench.state(1), bench.state(2)), (Failed, Succeeded));
+}
+
+#[test]
 fn a_cancelled_query_does_not_follow() {
     let mut bench = bench(2);
     bench.done(cancel(2));

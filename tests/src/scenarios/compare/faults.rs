@@ -62,7 +62,11 @@ const FAULTS: [Fault; 4] = [
         name: "a result key without the list of files misses the write of another program",
         found_by: Check::Reuse,
         shown_with: "program.",
-        edits: &[["reuse/TableStates.java", "files.forEach(digest::add);", ""]],
+        edits: &[[
+            "reuse/TableStates.java",
+            "return files;",
+            "return Set.of();",
+        ]],
     },
 ];
 

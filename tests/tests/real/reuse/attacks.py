@@ -168,6 +168,7 @@ def what_can_change_by_itself_is_refused():
         ("(SELECT unix_timestamp())", "current_timestamp()"),
         ("aes_encrypt('a', '0123456789abcdef')", "aes_encrypt()"),
         ("reflect('java.lang.System', 'nanoTime')", "reflect()"),
+        ("'now' BETWEEN TIMESTAMP'2020-01-01' AND TIMESTAMP'2030-01-01'", "present time"),
         ("to_timestamp('now')", "present time"),
         ("timestamp(nvl('now', ''))", "present time"),
     ]:
@@ -268,6 +269,10 @@ def a_change_during_the_run_leaves_no_result():
         run("SET spark.sql.ansi.enabled = false")
         run("RESET spark.sql.ansi.enabled")
     assert "while it ran" in ended(statement)["notReused"]
+    with CoresTaken():
+        # The last run of this query has left no result, so nobody waits for the next one.
+        for _ in range(2):
+            waiting("core", "TABLE growing")
 
 
 def flight_reads_reused_results_and_cut_ones_are_refused():
@@ -322,7 +327,7 @@ def main():
     run("CREATE TABLE one USING parquet AS SELECT 1L AS id")
     run("GRANT SELECT ON one TO alice, bob")
     # A text such as '12:00' means today, in any time zone. So its result lasts only until the next minute.
-    time_of_day = "SELECT timestamp(concat(id, ':00')) FROM one"
+    time_of_day = "SELECT concat(id, ':00') BETWEEN TIMESTAMP'2020-01-01' AND TIMESTAMP'2030-01-01' FROM one"
     until("a hit within one minute", lambda: run(time_of_day).get("reused"))
     minute = time.time() // 60
     failures = 0

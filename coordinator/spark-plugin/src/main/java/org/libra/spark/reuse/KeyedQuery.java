@@ -4,6 +4,7 @@ import com.google.common.base.Throwables;
 import java.io.InterruptedIOException;
 import java.nio.channels.ClosedByInterruptException;
 import java.util.Map;
+import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation$;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -41,22 +42,31 @@ final class KeyedQuery {
 
   private static final Logger LOG = LoggerFactory.getLogger(KeyedQuery.class);
 
-  /** An operation that computes a result, or has done so. */
-  private record Producer(String operation, String pool, boolean hasEnded) {}
+  /**
+   * An operation that computes a result, or has done so.
+   *
+   * @param key its result key; null until its plan is optimized
+   */
+  private record Producer(String operation, String pool, String key, boolean hasEnded) {}
 
   /**
-   * The last producer of each key. An entry is only a hint: the coordinators decide whether its
-   * result is used, and send the query again if not.
+   * The last producer for each prefix of a key. An entry is only a hint: the coordinators compare
+   * the whole keys, and send the query again if they have no result for it.
    */
   private static final Map<String, Producer> PRODUCERS = BoundedMaps.withMaxSize(20_000);
 
+  /** The queries whose last run has met a change. A wait for their next run may be in vain too. */
+  private static final Map<String, Boolean> UNSTABLE = BoundedMaps.withMaxSize(2_000);
+
   private final Request request;
   private final String text;
-  private final Producer self;
+  private final String operation;
+  private final String pool;
 
   private volatile SparkSession session;
   private volatile LockRegistryClient registry;
   private volatile Exception failure;
+  private volatile ResultKey first;
   private volatile String key;
   private volatile Report report;
   private volatile boolean hasSessionChanged;
@@ -67,7 +77,8 @@ final class KeyedQuery {
   KeyedQuery(Request request, String text, String operation, String pool) {
     this.request = request;
     this.text = text;
-    self = new Producer(operation, pool, false);
+    this.operation = operation;
+    this.pool = pool;
   }
 
   /**
@@ -113,30 +124,46 @@ final class KeyedQuery {
       return refuse("it is not a query", query.analyzed());
     }
     // This step checks the user's rights, and refreshes the file lists.
-    ResultKey.Plans plans = new ResultKey.Plans(query.normalized(), query::optimizedPlan);
+    LogicalPlan plan = query.normalized();
     try {
       if (!session.sharedState().cacheManager().isEmpty()) {
         refuseCachedRows(query.withCachedData());
       }
-      key = computeKey(plans, DriverContext.operationStartNanos());
+      first = keyOf(plan, DriverContext.operationStartNanos());
+      boolean isNew =
+          request.storedKeys().stream().noneMatch(it -> it.startsWith(first.prefix()))
+              && PRODUCERS.putIfAbsent(first.prefix(), asProducer(false)) == null;
+      // A new query gets its whole key later, so that Spark optimizes it only once.
+      if (!isNew) {
+        key = orRefuse(() -> first.whole(query::optimizedPlan));
+        if (request.maySkip() && request.storedKeys().contains(key)) {
+          return skip("");
+        }
+        Producer producer =
+            PRODUCERS.merge(
+                first.prefix(), asProducer(false), (other, own) -> mayUse(other) ? other : own);
+        if (!producer.operation().equals(operation)) {
+          return skip(producer.operation());
+        }
+      }
     } catch (NotReusable refusal) {
       return refuse(refusal.getMessage(), query.analyzed());
-    }
-    if (request.maySkip() && request.storedKeys().contains(key)) {
-      return skip("");
-    }
-    Producer producer = PRODUCERS.merge(key, self, (other, own) -> mayUse(other) ? other : own);
-    if (producer != self) {
-      return skip(producer.operation());
     }
     analyzed = query.analyzed();
     return analyzed;
   }
 
+  private Producer asProducer(boolean hasEnded) {
+    return new Producer(operation, pool, key, hasEnded);
+  }
+
   private boolean mayUse(Producer other) {
+    boolean mayWait =
+        request.followedPools().contains(other.pool()) && !UNSTABLE.containsKey(request.query());
     return request.maySkip()
         && !other.operation().equals(request.ignoredOperation())
-        && (other.hasEnded() || request.followedPools().contains(other.pool()));
+        && (other.key() == null || other.key().equals(key))
+        && (other.hasEnded() || mayWait);
   }
 
   /** Rows in Spark's cache can be older than the files of their table. */
@@ -146,10 +173,13 @@ final class KeyedQuery {
     }
   }
 
-  private String computeKey(ResultKey.Plans plans, long since) {
+  private ResultKey keyOf(LogicalPlan plan, long since) {
+    return orRefuse(() -> ResultKey.of(request.query() + text, plan, session, registry, since));
+  }
+
+  private <T> T orRefuse(Supplier<T> partOfKey) {
     try {
-      return session.withActive(
-          () -> ResultKey.of(request.query() + text, plans, session, registry, since));
+      return session.withActive(partOfKey::get);
     } catch (NotReusable refusal) {
       throw refusal;
     } catch (Exception | StackOverflowError error) {
@@ -157,7 +187,7 @@ final class KeyedQuery {
         throw error;
       }
       // The query may still run. If not, its execution reports the error.
-      LOG.debug("operation {} has no result key", self.operation(), error);
+      LOG.debug("operation {} has no result key", operation, error);
       throw new NotReusable("its key cannot be computed: " + error.getClass().getSimpleName());
     }
   }
@@ -179,8 +209,9 @@ final class KeyedQuery {
    */
   private LogicalPlan skip(String equalOperation) {
     report = new Report(key, "", true, equalOperation);
-    String column = Protocol.SKIPPED_COLUMN_PREFIX + self.operation();
-    LogicalPlan plan = LocalRelation$.MODULE$.apply(new StructType().add(column, DataTypes.BooleanType));
+    String column = Protocol.SKIPPED_COLUMN_PREFIX + operation;
+    LogicalPlan plan =
+        LocalRelation$.MODULE$.apply(new StructType().add(column, DataTypes.BooleanType));
     plan.setAnalyzed();
     return plan;
   }
@@ -192,16 +223,24 @@ final class KeyedQuery {
   }
 
   void onOptimized(LogicalPlan plan) {
-    if (normalized != null && optimized == null && !CallStack.isInDeltaOrIceberg()) {
-      optimized = plan;
+    if (normalized == null || optimized != null || CallStack.isInDeltaOrIceberg()) {
+      return;
+    }
+    optimized = plan;
+    if (key == null) {
+      try {
+        key = orRefuse(() -> first.whole(() -> plan));
+        PRODUCERS.replace(
+            first.prefix(), new Producer(operation, pool, null, false), asProducer(false));
+      } catch (NotReusable refusal) {
+        report = Report.refused(refusal.getMessage());
+      }
     }
   }
 
   /** Two equal keys would miss a setting that was changed and changed back during the execution. */
-  void onSettingChanged(SparkSession changed) {
-    if (changed == session) {
-      hasSessionChanged = true;
-    }
+  void onSettingChanged() {
+    hasSessionChanged = true;
   }
 
   /** Returns the report, or null if Spark has not run the query. Call this after the last row. */
@@ -209,15 +248,16 @@ final class KeyedQuery {
     if (report == null && optimized != null) {
       try {
         refuseCachedRows(optimized);
-        String now =
-            computeKey(new ResultKey.Plans(normalized, () -> optimized), System.nanoTime());
+        String now = orRefuse(() -> keyOf(normalized, System.nanoTime()).whole(() -> optimized));
         if (hasSessionChanged || !now.equals(key)) {
           throw new NotReusable("a table, a setting or the time changed while it ran");
         }
         report = new Report(key, "", false, "");
-        PRODUCERS.put(key, new Producer(self.operation(), self.pool(), true));
+        PRODUCERS.put(first.prefix(), asProducer(true));
+        UNSTABLE.remove(request.query());
       } catch (NotReusable refusal) {
         report = Report.refused(refusal.getMessage());
+        UNSTABLE.put(request.query(), true);
       }
     }
     return report;
@@ -225,6 +265,8 @@ final class KeyedQuery {
 
   /** If the query has left no result, equal queries no longer wait for it. */
   void release() {
-    PRODUCERS.remove(key, self);
+    if (first != null) {
+      PRODUCERS.remove(first.prefix(), asProducer(false));
+    }
   }
 }

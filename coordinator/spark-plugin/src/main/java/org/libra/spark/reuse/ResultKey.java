@@ -61,6 +61,7 @@ final class ResultKey {
   private final Digest digest = new Digest();
   private final VolatileExpressions expressions;
   private final TableStates tables;
+  private String prefix;
 
   /** Spark takes ids from counters. The key numbers them in the order of their appearance. */
   private final Map<Object, Integer> numbers = new HashMap<>();
@@ -71,32 +72,45 @@ final class ResultKey {
   }
 
   /**
-   * The plans of a query.
-   *
-   * @param normalized the plan after the plug-in's rules. It has the bodies of views and functions,
-   *     the values of variables and parameters, and the user if the query asks for it
-   * @param optimized gives the optimized plan. It is called only for partitioned tables
-   */
-  record Plans(LogicalPlan normalized, Supplier<LogicalPlan> optimized) {}
-
-  /**
    * Returns the key. The session must be the active one of this thread.
    *
    * @param query identifies the text and the parameters
+   * @param plan the plan after the plug-in's rules. It has the bodies of views and functions, the
+   *     values of variables and parameters, and the user if the query asks for it
    * @param registry has the versions of folders; null if there is none
    * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
    * @throws NotReusable if an equal key would not prove an equal result
    */
-  static String of(
-      String query, Plans plans, SparkSession session, LockRegistryClient registry, long since) {
+  static ResultKey of(
+      String query,
+      LogicalPlan plan,
+      SparkSession session,
+      LockRegistryClient registry,
+      long since) {
     ResultKey key = new ResultKey(session, registry, since);
     key.digest.add(query);
-    key.add(plans.normalized());
-    key.add(plans.normalized().schema());
-    key.tables.finish(plans.optimized());
+    key.add(plan);
+    key.add(plan.schema());
+    key.tables.finish();
     key.digest.add(key.expressions.visibleTime());
     key.addSettings(session);
-    return key.digest.finish();
+    key.prefix = key.digest.finish();
+    return key;
+  }
+
+  /**
+   * Returns the key without the files of partitions. That is enough to tell that a query is new.
+   */
+  String prefix() {
+    return prefix;
+  }
+
+  /**
+   * Returns the whole key. {@code optimized} is called only if a table has partitions in the
+   * catalog.
+   */
+  String whole(Supplier<LogicalPlan> optimized) {
+    return prefix + tables.hashOfPartitions(optimized);
   }
 
   private void addSettings(SparkSession session) {

@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Consumer;
+import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseExecuteRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
@@ -56,7 +57,7 @@ public final class ResultReuse {
         session ->
             observer(
                 plan -> {
-                  watchSettings(plan, (SparkSession) session);
+                  watchSettings(plan);
                   current().ifPresent(query -> query.onNormalized(plan));
                 }));
     extensions.injectPlannerStrategy(
@@ -92,6 +93,9 @@ public final class ResultReuse {
     } else if (message instanceof ReleaseExecuteRequest release && release.hasReleaseAll()) {
       Optional.ofNullable(QUERIES.remove(release.getSessionId() + "/" + release.getOperationId()))
           .ifPresent(KeyedQuery::release);
+    } else if (message instanceof ConfigRequest config
+        && (config.getOperation().hasSet() || config.getOperation().hasUnset())) {
+      onSettingChanged(config.getSessionId());
     } else if (message instanceof ReleaseSessionRequest release) {
       QUERIES.keySet().removeIf(id -> id.startsWith(release.getSessionId() + "/"));
     }
@@ -121,7 +125,7 @@ public final class ResultReuse {
         });
   }
 
-  private static void watchSettings(LogicalPlan plan, SparkSession session) {
+  private static void watchSettings(LogicalPlan plan) {
     if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
       String value = set.kv().get()._2().get();
       if (set.kv().get()._1().equals(KeyedQuery.SWITCH_KEY) && !value.matches("(?i)true|false")) {
@@ -133,7 +137,16 @@ public final class ResultReuse {
     } else if (!(plan instanceof ResetCommand)) {
       return;
     }
-    QUERIES.values().forEach(query -> query.onSettingChanged(session));
+    onSettingChanged(DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY));
+  }
+
+  private static void onSettingChanged(String session) {
+    QUERIES.forEach(
+        (id, query) -> {
+          if (id.startsWith(session + "/")) {
+            query.onSettingChanged();
+          }
+        });
   }
 
   /** Returns a rule that changes nothing. */

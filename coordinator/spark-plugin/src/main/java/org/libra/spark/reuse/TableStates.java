@@ -50,8 +50,7 @@ final class TableStates {
   private final SQLConf settings;
   private final LockRegistryClient registry;
   private final long since;
-  private final Set<String> files = new TreeSet<>();
-  private int tables;
+  private boolean hasTable;
   private boolean hasPartitionsInCatalog;
 
   /** {@link ResultKey#of} explains the last two arguments. */
@@ -64,7 +63,7 @@ final class TableStates {
 
   /** Adds the table that a leaf of the plan reads. */
   void add(LogicalPlan leaf) {
-    tables++;
+    hasTable = true;
     if (leaf.isStreaming()) {
       throw new NotReusable("it reads a stream");
     } else if (leaf instanceof LogicalRelation table) {
@@ -130,7 +129,7 @@ final class TableStates {
       digest.add(partitioned.table().identifier());
       hasPartitionsInCatalog = true;
     } else {
-      collectFiles(tables, index);
+      filesOf(index).forEach(digest::add);
     }
     for (Path folder : CollectionConverters.asJava(index.rootPaths())) {
       digest.add(folder, registry == null ? "" : versionOf(folder));
@@ -149,48 +148,53 @@ final class TableStates {
     }
   }
 
-  private void collectFiles(Object table, FileIndex index) {
+  private static Set<String> filesOf(FileIndex index) {
+    Set<String> files = new TreeSet<>();
     for (PartitionDirectory folder :
         CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
       for (FileStatusWithMetadata file : CollectionConverters.asJava(folder.files())) {
         files.add(
-            table
-                + " "
-                + file.getPath()
-                + " "
-                + file.getLen()
-                + " "
-                + file.getModificationTime()
-                + " "
-                + folder.values());
+            List.of(file.getPath(), file.getLen(), file.getModificationTime(), folder.values())
+                .toString());
       }
     }
+    return files;
   }
 
-  /** Adds the files of all tables. Call this once, after the last table. */
-  void finish(Supplier<LogicalPlan> optimized) {
-    if (tables == 0) {
+  /** Call this after the last table. */
+  void finish() {
+    if (!hasTable) {
       throw new NotReusable("it reads no table");
     }
     if (settings.ignoreCorruptFiles() || settings.ignoreMissingFiles()) {
       throw new NotReusable("the session ignores corrupt or missing files");
     }
-    if (hasPartitionsInCatalog) {
-      if (settings.optimizerMetadataOnly()) {
-        throw new NotReusable("the session answers queries from the catalog alone");
-      }
-      // A table can have many thousand partitions. The optimizer selects those that the query
-      // reads, and Spark keeps their file lists for the execution.
-      for (LogicalPlan node : PlanRewrite.allNodes(optimized.get())) {
-        if (node instanceof LogicalRelation table
-            && table.catalogTable().isDefined()
-            && table.relation() instanceof HadoopFsRelation relation
-            && relation.partitionSchema().nonEmpty()
-            && !TableFormats.isDeltaObject(relation.location())) {
-          collectFiles(table.catalogTable().get().identifier(), relation.location());
-        }
+    if (hasPartitionsInCatalog && settings.optimizerMetadataOnly()) {
+      throw new NotReusable("the session answers queries from the catalog alone");
+    }
+  }
+
+  /**
+   * Returns a hash of the files in the partitions that the query reads; "" without partitions. A
+   * table can have many thousand, so the optimizer must select them first.
+   */
+  String hashOfPartitions(Supplier<LogicalPlan> optimized) {
+    if (!hasPartitionsInCatalog) {
+      return "";
+    }
+    Set<String> all = new TreeSet<>();
+    for (LogicalPlan node : PlanRewrite.allNodes(optimized.get())) {
+      if (node instanceof LogicalRelation table
+          && table.catalogTable().isDefined()
+          && table.relation() instanceof HadoopFsRelation relation
+          && relation.partitionSchema().nonEmpty()
+          && !TableFormats.isDeltaObject(relation.location())) {
+        filesOf(relation.location())
+            .forEach(file -> all.add(table.catalogTable().get().identifier() + file));
       }
     }
-    files.forEach(digest::add);
+    Digest partitions = new Digest();
+    all.forEach(partitions::add);
+    return partitions.finish();
   }
 }

@@ -4,18 +4,23 @@ import java.time.Instant;
 import java.time.LocalDate;
 import java.time.temporal.ChronoUnit;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.IdentityHashMap;
+import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.expressions.AesEncrypt;
 import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.CommonExpressionId;
+import org.apache.spark.sql.catalyst.expressions.CommonExpressionRef;
 import org.apache.spark.sql.catalyst.expressions.CurrentDate;
 import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.RuntimeReplaceable;
 import org.apache.spark.sql.catalyst.expressions.TimeZoneAwareExpression;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
+import org.apache.spark.sql.catalyst.expressions.With;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.catalyst.util.DateTimeUtils;
 import org.apache.spark.sql.types.DataType;
@@ -40,6 +45,9 @@ final class VolatileExpressions {
   /** The time zones in which the plan can read today's date. A view can have its own zone. */
   private final Set<String> zones = new TreeSet<>();
 
+  /** BETWEEN and some functions refer to their arguments by these ids. */
+  private final Map<CommonExpressionId, Expression> definitions = new HashMap<>();
+
   private boolean parsesTimestamps;
 
   VolatileExpressions(String sessionZone) {
@@ -57,6 +65,9 @@ final class VolatileExpressions {
     }
     if (expression instanceof UserDefinedExpression) {
       throw new NotReusable(USER_CODE);
+    }
+    if (expression instanceof With with) {
+      with.defs().foreach(it -> definitions.put(it.id(), it.child()));
     }
     // The children come first, so that the message names the cause.
     CollectionConverters.asJava(expression.children()).forEach(this::check);
@@ -84,7 +95,10 @@ final class VolatileExpressions {
 
   /** A cast reads the clock for the constant 'now', and today's date for a text such as '12:00'. */
   private void checkCast(Cast cast) {
-    Expression source = cast.child();
+    Expression source =
+        cast.child() instanceof CommonExpressionRef ref
+            ? definitions.getOrDefault(ref.id(), ref)
+            : cast.child();
     if (!cast.dataType().existsRecursively(VolatileExpressions::isTimestamp)
         || !source
             .dataType()

@@ -62,7 +62,7 @@ class ResultKeyTest {
         }
       }
       System.out.printf("%d of %d examples can be reused%n", reused, examples.size());
-      refused.forEach((k, v) -> System.out.println("DEBUG " + v + ": " + k));
+
       assertEquals(List.of(), wrong);
       assertTrue(reused > 0.8 * examples.size(), refused.toString());
     }
@@ -81,12 +81,13 @@ class ResultKeyTest {
 
   /** Returns the bytes of the rows. */
   private static String rows(SparkSession spark, String sql) {
-    return List.of(spark.sql(sql).queryExecution().executedPlan().executeCollect()).toString();
+    // Spark computes a query of local rows without a job.
+    String local = sql.matches("(?is).*\\bFROM\\b.*") ? sql : sql + " FROM VALUES (1)";
+    return List.of(spark.sql(local).queryExecution().executedPlan().executeCollect()).toString();
   }
 
   private static String key(SparkSession spark, String sql) {
     QueryExecution query = spark.sql("SELECT * FROM (" + sql + "), empty").queryExecution();
-    return ResultKey.of(
-        "", new ResultKey.Plans(query.normalized(), query::optimizedPlan), spark, null, 0);
+    return ResultKey.of("", query.normalized(), spark, null, 0).whole(query::optimizedPlan);
   }
 }
