@@ -40,11 +40,12 @@ ENV LIBRA_NODE_HTTP=0.0.0.0:8080 \
     LIBRA_NODE_CONNECT=0.0.0.0:15003 \
     LIBRA_NODE_FLIGHT=0.0.0.0:32010 \
     LIBRA_NODE_LIVY=0.0.0.0:8998 \
+    LIBRA_NODE_THRIFT=0.0.0.0:10000 \
     LIBRA_NODE_DATA_DIR=/var/lib/libra
 USER 10001:10001
 WORKDIR /etc/libra
 VOLUME /var/lib/libra
-EXPOSE 8080 8998 9090 15003 32010
+EXPOSE 8080 8998 9090 10000 15003 32010
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["libra", "health"]
 ENTRYPOINT ["libra"]
 CMD ["serve"]
@@ -69,11 +70,12 @@ ENV LIBRA_NODE_HTTP=0.0.0.0:8080 \
     LIBRA_NODE_CONNECT=0.0.0.0:15003 \
     LIBRA_NODE_FLIGHT=0.0.0.0:32010 \
     LIBRA_NODE_LIVY=0.0.0.0:8998 \
+    LIBRA_NODE_THRIFT=0.0.0.0:10000 \
     LIBRA_NODE_DATA_DIR=/var/lib/libra
 USER 10001:10001
 WORKDIR /etc/libra
 VOLUME /var/lib/libra
-EXPOSE 8080 8998 9090 15003 32010
+EXPOSE 8080 8998 9090 10000 15003 32010
 # Healthy is who serves. Who restarts what is unhealthy asks for `--probe liveness` instead: a node
 # without a majority is not ready, and is not helped by a restart.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["libra", "health"]

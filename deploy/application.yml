@@ -35,6 +35,8 @@ libra:
     # advertise-flight:
     # Address for clients of Apache Livy: Airflow, dbt; port 0 selects a free port.
     livy: 127.0.0.1:8998
+    # Address for clients of HiveServer2: beeline, Hive JDBC, PyHive; port 0 selects a free port.
+    thrift: 127.0.0.1:10000
   cluster:
     # Name of the cluster; a node refuses a data folder of another cluster.
     name: libra

@@ -55,6 +55,7 @@ services:
       - "127.0.0.1:${LIBRA_CONNECT_PORT_1:-15003}:15003"
       - "127.0.0.1:${LIBRA_FLIGHT_PORT_1:-32010}:32010"
       - "127.0.0.1:${LIBRA_LIVY_PORT_1:-8998}:8998"
+      - "127.0.0.1:${LIBRA_THRIFT_PORT_1:-10000}:10000"
     volumes: ["libra-1:/var/lib/libra"]
 
   libra-2:
@@ -66,6 +67,7 @@ services:
       - "127.0.0.1:${LIBRA_CONNECT_PORT_2:-15004}:15003"
       - "127.0.0.1:${LIBRA_FLIGHT_PORT_2:-32011}:32010"
       - "127.0.0.1:${LIBRA_LIVY_PORT_2:-8999}:8998"
+      - "127.0.0.1:${LIBRA_THRIFT_PORT_2:-10001}:10000"
     volumes: ["libra-2:/var/lib/libra"]
 
   libra-3:
@@ -77,6 +79,7 @@ services:
       - "127.0.0.1:${LIBRA_CONNECT_PORT_3:-15005}:15003"
       - "127.0.0.1:${LIBRA_FLIGHT_PORT_3:-32012}:32010"
       - "127.0.0.1:${LIBRA_LIVY_PORT_3:-9000}:8998"
+      - "127.0.0.1:${LIBRA_THRIFT_PORT_3:-10002}:10000"
     volumes: ["libra-3:/var/lib/libra"]
 
   # Coordinators do not wait for it: statements queue until it is there. It runs in local mode, where

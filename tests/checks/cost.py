@@ -66,7 +66,7 @@ class Build:
         spark += ["--class", "org.apache.spark.sql.connect.service.SparkConnectServer", "spark-internal"]
         self.spark = self.start("spark", spark, processes)
         # An older build ignores variables of ports that it does not have.
-        ports = {f"LIBRA_NODE_{name}": f"127.0.0.1:{free_port()}" for name in ("GRPC", "CONNECT", "FLIGHT", "LIVY")}
+        ports = {f"LIBRA_NODE_{name}": f"127.0.0.1:{free_port()}" for name in ("GRPC", "CONNECT", "FLIGHT", "LIVY", "THRIFT")}
         ports |= {"LIBRA_NODE_HTTP": f"127.0.0.1:{port}", "LIBRA_SPARK_REMOTE": f"sc://127.0.0.1:{spark_port}"}
         self.watchdog = self.start("libra", [checkout / "target/release/libra", "serve"], processes, ports)
         self.connection = http.client.HTTPConnection("127.0.0.1", port)

@@ -33,7 +33,7 @@ class Cluster:
 
     def __init__(self, folder, processes):
         self.folder, self.processes, self.jar = folder, processes, folder / "plug-in.jar"
-        self.ports = {name: f"127.0.0.1:{free_port()}" for name in ("HTTP", "GRPC", "CONNECT", "FLIGHT", "LIVY")}
+        self.ports = {name: f"127.0.0.1:{free_port()}" for name in ("HTTP", "GRPC", "CONNECT", "FLIGHT", "LIVY", "THRIFT")}
         subprocess.run([CHECKOUT / "coordinator/spark-plugin/build.sh", self.jar], check=True)
 
     def start(self, command, variables=None):

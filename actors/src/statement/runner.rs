@@ -140,7 +140,10 @@ impl Runner {
         let copying = ReplicationOptions {
             nodes: replicas.copied().map(NodeId).collect(),
             fresh: self.fresh,
-            passes_rest: self.statement.source() == StatementSource::Flight,
+            passes_rest: matches!(
+                self.statement.source(),
+                StatementSource::Flight | StatementSource::Thrift
+            ),
             trace: spans::trace_context(&self.statement),
         };
         let results = Arc::clone(&self.ports.results);

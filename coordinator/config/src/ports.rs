@@ -11,6 +11,7 @@ pub enum Port {
     Connect,
     Flight,
     Livy,
+    Thrift,
 }
 
 /// A row of [`PORTS`].
@@ -99,6 +100,15 @@ pub static PORTS: &[PortRow] = &[
         key: "libra.node.livy",
         default: Some("127.0.0.1:8998"),
         doc: "Address for clients of Apache Livy: Airflow, dbt; port 0 selects a free port",
+        advertise: None,
+        is_for_nodes: false,
+        is_optional: true,
+    },
+    PortRow {
+        port: Port::Thrift,
+        key: "libra.node.thrift",
+        default: Some("127.0.0.1:10000"),
+        doc: "Address for clients of HiveServer2: beeline, Hive JDBC, PyHive; port 0 selects a free port",
         advertise: None,
         is_for_nodes: false,
         is_optional: true,

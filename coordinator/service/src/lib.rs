@@ -74,7 +74,7 @@ pub use registry::changes::VisibleChanges;
 pub use registry::waits::Waiter;
 pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
-pub use sessions::conf::ignored_in_livy_session;
+pub use sessions::conf::without_ignored;
 pub use sessions::losses::losses;
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};

@@ -74,12 +74,7 @@ impl Environment {
                 _ => public.to_string(),
             };
             addresses.insert(row.port, public);
-            let connections = Connections::new(
-                listener,
-                tls.clone(),
-                row.is_for_nodes,
-                unauthenticated.clone(),
-            );
+            let connections = Connections::new(listener, tls.clone(), row, unauthenticated.clone());
             ports.insert(row.port, connections);
         }
         Ok(Self {

@@ -211,6 +211,9 @@ async fn serve(
     let livy = ports
         .remove(&Port::Livy)
         .map(|connections| libra_livy::start(connections, front.clone(), clients_closing.clone()));
+    let thrift = ports.remove(&Port::Thrift).map(|connections| {
+        libra_thrift::start(connections, front.clone(), clients_closing.clone())
+    });
     let connect = ports.remove(&Port::Connect).map(|connections| {
         let live = parts.live.clone();
         libra_connect::start(connections, front, live, to_spark, clients_closing.clone())
@@ -247,7 +250,7 @@ async fn serve(
     }
     tracing::info!("stopping");
     parts.service.drain();
-    // Closes the ports for Spark Connect, Flight SQL and Livy first, because these clients reconnect at once, and must then
+    // Closes the ports of database drivers and of Livy first, because these clients reconnect at once, and must then
     // reach another node.
     clients_closing.cancel();
     if let Some((_, actors)) = &running
@@ -256,7 +259,7 @@ async fn serve(
     {
         leave::leave(&parts, actors).await;
     }
-    for server in [connect, flight, livy].into_iter().flatten() {
+    for server in [connect, flight, livy, thrift].into_iter().flatten() {
         server.end().await;
     }
     if let Some(http) = http {

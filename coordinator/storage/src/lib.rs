@@ -37,7 +37,9 @@ pub(crate) mod testing;
 pub use metrics::ResultMetrics;
 pub use peer_service::PeerService;
 pub use position::ReadPosition;
-pub use read::{DownloadFormat, GrowingDownload, OutgoingFile, arrow_schema, texts};
+pub use read::{
+    DownloadFormat, GrowingDownload, OutgoingFile, arrow_schema, decode_message, texts,
+};
 pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
 pub use replicate::CopyError;

@@ -27,6 +27,11 @@ pub const BEFORE_STATEMENTS: [&str; 7] =
 /// The byte order mark: a character that some Windows programs write at the beginning of a text file.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
+/// Quotes a name for SQL.
+pub fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
 /// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

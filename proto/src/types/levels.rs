@@ -34,5 +34,8 @@ pub const RESERVES_LEVEL: u32 = 13;
 /// From this feature level on, the results of queries can be reused.
 pub const REUSE_LEVEL: u32 = 14;
 
+/// From this feature level on, the registry has the sessions and cursors of Thrift clients.
+pub const THRIFT_LEVEL: u32 = 14;
+
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;

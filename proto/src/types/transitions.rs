@@ -149,6 +149,7 @@ impl StatementSource {
             Self::Cli => "cli",
             Self::Connect => "connect",
             Self::Flight => "flight",
+            Self::Thrift => "thrift",
         }
     }
 }

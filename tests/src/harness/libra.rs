@@ -181,6 +181,7 @@ impl LibraBuilder {
             connect: free_port()?,
             flight: free_port()?,
             livy: free_port()?,
+            thrift: free_port()?,
             builder: self,
             dir,
         })
@@ -198,6 +199,7 @@ pub struct Libra {
     connect: u16,
     flight: u16,
     livy: u16,
+    thrift: u16,
     builder: LibraBuilder,
     dir: TempDir,
 }
@@ -373,6 +375,12 @@ impl Libra {
         self.flight
     }
 
+    /// Its port for Thrift clients.
+    #[must_use]
+    pub fn thrift(&self) -> u16 {
+        self.thrift
+    }
+
     /// Its port for Livy's clients.
     #[must_use]
     pub fn livy(&self) -> u16 {
@@ -466,6 +474,7 @@ impl Libra {
             ("LIBRA_NODE_CONNECT", self.connect),
             ("LIBRA_NODE_FLIGHT", self.flight),
             ("LIBRA_NODE_LIVY", self.livy),
+            ("LIBRA_NODE_THRIFT", self.thrift),
         ] {
             command.env(name, self.builder.at(port).to_string());
         }

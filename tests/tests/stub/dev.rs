@@ -42,7 +42,7 @@ fn start_dev_with_cache(
         .arg("dev")
         .args(arguments);
     // Free ports: tests run side by side.
-    for port in ["connect", "flight", "livy"] {
+    for port in ["connect", "flight", "livy", "thrift"] {
         let setting = format!("libra.node.{port}=127.0.0.1:0");
         command.args(["--set", &setting]);
     }

@@ -9,6 +9,7 @@ use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use libra_front::Failure;
+use libra_proto::sql::quoted;
 use libra_service::ServiceError;
 use serde_json::Value;
 
@@ -232,11 +233,6 @@ fn described(sql: String) -> Query {
         description: Some("Flight SQL: a client lists catalogs, schemas or tables"),
         ..Query::new(sql)
     }
-}
-
-/// Quotes a name for SQL.
-pub(super) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 /// Converts an SQL pattern to a Spark pattern that matches at least the same names, and maybe more. Keeps only letters

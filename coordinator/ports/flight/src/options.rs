@@ -7,9 +7,9 @@ use libra_front::Failure;
 use prost::{Message, Oneof};
 
 use super::call::{Call, Flight};
-use super::metadata::quoted;
 use super::prepared::Query;
 use super::status::malformed;
+use libra_proto::sql::quoted;
 
 /// The request and the result of the actions `SetSessionOptions` and `GetSessionOptions`.
 #[derive(Clone, PartialEq, Message)]

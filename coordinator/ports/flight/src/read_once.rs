@@ -40,7 +40,7 @@ impl Flight {
         statement: &StatementSnapshot,
     ) -> Result<Messages, Failure> {
         let reading = self.service.read_once(&call.caller, statement).await?;
-        let has_months = months::are_in(reading.columns());
+        let has_months = months::are_in(&reading.columns());
         let (flight, job) = (self.clone(), statement.job());
         let access = call.access.clone();
         let messages = stream::try_unfold(reading, move |mut reading: OneTimeResult| {

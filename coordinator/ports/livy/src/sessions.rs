@@ -3,8 +3,6 @@
 //! A session's id in the registry has two parts: a UUID that contains the session's number, and the user's name. So any
 //! node can find the session by its number alone.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
@@ -16,7 +14,7 @@ use libra_proto::secrets;
 use libra_proto::types::SessionId;
 use libra_service::{
     ErrorCode, NewClientSession, Service, ServiceError, SessionFilter, SessionSnapshot,
-    client_session_id, ignored_in_livy_session,
+    client_session_id, without_ignored,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -33,8 +31,6 @@ const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;
 /// Number of bits in a session number: few enough for all programs to read it, and enough to avoid random collisions.
 const NUMBER_BITS: u32 = 53;
 const MAX_NAME_BYTES: usize = 256;
-/// Maximum length of a line that names ignored settings, in characters. The registry keeps these lines.
-const MAX_NOTE_CHARS: usize = 4_096;
 
 fn uuid_of(number: u64) -> String {
     Uuid::from_u64_pair(UUID_PREFIX, number).to_string()
@@ -138,7 +134,7 @@ pub(crate) async fn create(
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-    let (conf, notes) = conf(service, &body.resources);
+    let (conf, notes) = without_ignored(&service.config(), body.resources.conf());
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool: call.pool(service, body.resources.queue.as_deref()),
@@ -206,25 +202,6 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
         }
         None => Ok(()),
     }
-}
-
-/// Returns the settings of a new session, and lines for its log that name the ignored ones.
-fn conf(service: &Service, resources: &Resources) -> (BTreeMap<String, String>, Vec<String>) {
-    let config = service.config();
-    let mut conf = resources.conf();
-    let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    conf.retain(|key, value| {
-        let reason = ignored_in_livy_session(&config, key, value);
-        if let Some(reason) = reason {
-            ignored.entry(reason).or_default().push(key.clone());
-        }
-        reason.is_none()
-    });
-    let notes = ignored.into_iter().map(|(reason, keys)| {
-        let line = format!("Ignored, because {reason}: {}", keys.join(", "));
-        line.chars().take(MAX_NOTE_CHARS).collect()
-    });
-    (conf, notes.collect())
 }
 
 /// Lists only the caller's own sessions, also for an administrator: sparkmagic's `%%cleanup` deletes all that it gets.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use libra_proto::spark::DataType;
+use libra_proto::spark::data_type::StructField;
 use libra_proto::types::JobId;
 use libra_storage::{Column, DownloadFormat, GrowingDownload, ReadPosition, Segment, render};
 use prost::Message as _;
@@ -22,7 +23,7 @@ pub struct OneTimeResult {
     job: JobId,
     segments: BoxStream<'static, Option<Segment>>,
     download: GrowingDownload,
-    columns: Vec<Column>,
+    fields: Vec<StructField>,
     /// Arrow messages that were already read to learn the columns. `next` returns them first.
     first: Option<Vec<Bytes>>,
     /// True once the last rows were received.
@@ -44,7 +45,7 @@ impl Service {
         // The first Arrow message is the schema. It arrives together with the first rows.
         while let Some(messages) = reading.next().await? {
             if let Some(schema) = messages.into_iter().next() {
-                return Ok((reading.columns, schema));
+                return Ok((reading.columns(), schema));
             }
         }
         Err(already_read(statement.job()))
@@ -91,7 +92,7 @@ impl Service {
         let is_over = first.is_last;
         let messages = download.take(first);
         Ok(OneTimeResult {
-            columns: render::columns(&render::fields(schema)),
+            fields: render::fields(schema),
             first: Some(messages.map_err(|error| unreadable(job, error))?),
             job,
             segments,
@@ -102,8 +103,13 @@ impl Service {
 }
 
 impl OneTimeResult {
-    pub fn columns(&self) -> &[Column] {
-        &self.columns
+    pub fn columns(&self) -> Vec<Column> {
+        render::columns(&self.fields)
+    }
+
+    /// The columns with Spark's own types.
+    pub fn fields(&self) -> &[StructField] {
+        &self.fields
     }
 
     /// The next Arrow messages; `None` after the last.

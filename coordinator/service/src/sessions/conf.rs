@@ -44,9 +44,32 @@ pub(crate) fn is_fixed_conf(key: &str) -> bool {
         || FIXED.lines().any(|line| line == key)
 }
 
-/// Why a setting of a Livy session is ignored; `None` if it counts, or is refused. Clients of Livy bring the settings of
-/// their former cluster, so their sessions must start with those.
-pub fn ignored_in_livy_session(config: &Config, key: &str, value: &str) -> Option<&'static str> {
+/// Maximum length of a line that names ignored settings, in characters. The registry keeps these lines.
+const MAX_NOTE_CHARS: usize = 4_096;
+
+/// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These clients
+/// bring the settings of their former cluster, so their sessions must start with those.
+pub fn without_ignored(
+    config: &Config,
+    mut conf: BTreeMap<String, String>,
+) -> (BTreeMap<String, String>, Vec<String>) {
+    let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    conf.retain(|key, value| {
+        let reason = why_ignored(config, key, value);
+        if let Some(reason) = reason {
+            ignored.entry(reason).or_default().push(key.clone());
+        }
+        reason.is_none()
+    });
+    let notes = ignored.into_iter().map(|(reason, keys)| {
+        let line = format!("Ignored, because {reason}: {}", keys.join(", "));
+        line.chars().take(MAX_NOTE_CHARS).collect()
+    });
+    (conf, notes.collect())
+}
+
+/// `None` if the setting counts, or is refused.
+fn why_ignored(config: &Config, key: &str, value: &str) -> Option<&'static str> {
     if let Some(reason) = ignored_commit_protocol(key, value) {
         Some(reason)
     } else if is_job_property(key) {

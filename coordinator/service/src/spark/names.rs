@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use libra_actors::spark::{Client, ClientOptions, SparkError, SparkErrorKind, SparkSession};
 use libra_proto::registry::StatementAccess;
+use libra_proto::sql::quoted;
 use libra_proto::types::SessionId;
 use libra_storage::texts;
 use tokio::time::timeout;
@@ -41,12 +42,15 @@ pub enum NameQuery {
 impl NameQuery {
     /// Returns the SQL statement, and the index of the result column that contains the names.
     fn to_sql(&self) -> (String, usize) {
-        let quoted = |name: &String| format!("`{}`", name.replace('`', "``"));
         match self {
             Self::Tables => ("SHOW TABLES".to_owned(), TABLE_NAME),
             Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), COLUMN_NAME),
             Self::In(names) => {
-                let name = names.iter().map(quoted).collect::<Vec<_>>().join(".");
+                let name = names
+                    .iter()
+                    .map(|it| quoted(it))
+                    .collect::<Vec<_>>()
+                    .join(".");
                 match names.len() {
                     0 => ("SHOW CATALOGS".to_owned(), 0),
                     1 => (format!("SHOW SCHEMAS IN {name}"), 0),

@@ -10,7 +10,7 @@ use libra_proto::registry::{
     Finish, Forwarded, Incarnation, LivySession, Mode, NoteSessionState, RejectionCode,
     ResetSession, SessionRecord, SessionState, SessionStateChange, SessionStateRecord,
     StatementError, StatementRecord, StatementSource, StatementState, StreamingQuery, Submit,
-    TouchSession, UpdateOperation, applied, command,
+    ThriftSession, TouchSession, UpdateOperation, applied, command,
 };
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_raft::registry::Registry;
@@ -55,6 +55,8 @@ pub struct NewClientSession {
     pub is_first_connection: Option<bool>,
     /// Set for a client of Livy's API.
     pub livy: Option<LivySession>,
+    /// Set for a Thrift client.
+    pub thrift: Option<ThriftSession>,
 }
 
 /// An operation of a Spark Connect client, which Libra forwards to Spark.
@@ -207,6 +209,7 @@ impl Service {
             server_side_session_id: String::new(),
             pool: new.pool,
             livy: new.livy,
+            thrift: new.thrift,
             connection: new.is_first_connection.map(|is_first| ClientConnection {
                 node_id: self.inner.options.node_id.0,
                 boot_id: self.inner.options.process.identity.boot_id(),
@@ -284,6 +287,7 @@ impl Service {
         if is_due {
             let touch = TouchSession {
                 session_id: id.to_string(),
+                thrift_connection: None,
             };
             let caller = self.caller(Instant::now());
             // An error does no harm, because the client's next call tries again.

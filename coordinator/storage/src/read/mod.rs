@@ -3,14 +3,14 @@
 //! - `open`: opens a file if its length and hash match the manifest.
 //! - `remote`, `remote_stream`: read a result from another node. `serve`: sends a result to another node.
 //! - `cursor`: reads the batches in order, starting at any row.
-//! - `page`, `lines`, `arrow`, `workbook`: the output formats. `follow`, `growing`: read a result while it is written.
+//! - `page`, `lines`, `arrow`, `batches`, `workbook`: the output formats. `follow`, `growing`: read a result while it is written.
 //!
 //! **Invariant:** a reader has one batch in memory. An Arrow download has two parts in memory, because it reads the
 //! next part while it sends the current one. A part has at most 512 KiB plus one batch. Streams only advance when the
 //! client reads. The same request returns the same bytes on every node.
 
 mod arrow;
-
+mod batches;
 mod cursor;
 mod follow;
 mod growing;
@@ -48,6 +48,7 @@ use super::store::index::Index;
 use remote::Remote;
 use remote_stream::RemoteStream;
 
+pub use batches::decode_message;
 pub use growing::{DownloadFormat, GrowingDownload};
 pub use lines::LineFormat;
 pub use page::Page;

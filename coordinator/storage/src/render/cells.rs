@@ -246,7 +246,7 @@ impl<'a> Cells<'a> {
     }
 
     /// Whether the value of a row is null.
-    pub(super) fn is_null(&self, row: usize) -> bool {
+    pub fn is_null(&self, row: usize) -> bool {
         match self {
             Self::Void => true,
             Self::Boolean(array) => array.is_null(row),

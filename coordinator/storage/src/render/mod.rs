@@ -8,9 +8,11 @@ mod cells;
 mod csv;
 mod ddl;
 mod decimal;
+mod hive;
 mod interval;
 mod json;
 mod sheet;
+mod spatial;
 mod text;
 pub(super) mod variant;
 
@@ -22,6 +24,7 @@ use serde::Serialize;
 
 pub use cells::Cells;
 pub(crate) use csv::{write_header, write_row as write_csv_row, write_text};
+pub use hive::{HiveText, UnknownZone};
 pub(crate) use json::write_row as write_json_row;
 pub(crate) use sheet::write_cell;
 

@@ -16,6 +16,7 @@ spec:
         - {protocol: TCP, port: connect}
         - {protocol: TCP, port: flight}
         - {protocol: TCP, port: livy}
+        - {protocol: TCP, port: thrift}
       {{- with .Values.networkPolicy.httpFrom }}
       from:
         {{- toYaml . | nindent 8 }}

@@ -52,3 +52,5 @@ spec:
       appProtocol: kubernetes.io/h2c
     # Airflow, dbt and other clients of Apache Livy.
     - {name: livy, port: 8998, targetPort: livy, appProtocol: http}
+    # beeline, Hive JDBC, PyHive and other clients of HiveServer2.
+    - {name: thrift, port: 10000, targetPort: thrift}

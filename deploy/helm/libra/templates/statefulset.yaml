@@ -102,6 +102,7 @@ spec:
             - {name: LIBRA_NODE_CONNECT, value: "0.0.0.0:15003"}
             - {name: LIBRA_NODE_FLIGHT, value: "0.0.0.0:32010"}
             - {name: LIBRA_NODE_LIVY, value: "0.0.0.0:8998"}
+            - {name: LIBRA_NODE_THRIFT, value: "0.0.0.0:10000"}
             - {name: LIBRA_NODE_DATA_DIR, value: /var/lib/libra/data}
             - name: LIBRA_BOOTSTRAP_TOKEN
               valueFrom:
@@ -146,6 +147,7 @@ spec:
             - {name: connect, containerPort: 15003}
             - {name: flight, containerPort: 32010}
             - {name: livy, containerPort: 8998}
+            - {name: thrift, containerPort: 10000}
           # Answers as soon as the log has been read, whatever the cluster is like.
           startupProbe:
             httpGet: {path: /actuator/health/liveness, port: http, scheme: {{ include "libra.scheme" . | upper }}}

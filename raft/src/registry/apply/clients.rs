@@ -3,9 +3,10 @@
 
 use libra_proto::registry::{
     Attend, ClientConnection, ClientSession, CreateSession, FailSession, Forwarded, LostState,
-    Rejection, RejectionCode, SessionRecord, StatementRecord, StatementState, Submit, TouchSession,
-    UpdateOperation,
+    MoveCursor, Rejection, RejectionCode, SessionRecord, StatementRecord, StatementState, Submit,
+    TouchSession, UpdateOperation,
 };
+use libra_proto::types::THRIFT_LEVEL;
 use libra_proto::types::{ErrorClass, JobId};
 
 use super::limits::Need;
@@ -148,10 +149,27 @@ impl Step<'_> {
         let id = command.session_id.as_str();
         self.session(id)?;
         let now = self.now;
-        self.registry
-            .amend_session(id, |session| session.last_activity_ms = now);
+        self.registry.amend_session(id, |session| {
+            session.last_activity_ms = now;
+            let thrift = session.client.as_mut().and_then(|it| it.thrift.as_mut());
+            if let (Some(thrift), Some(connection)) = (thrift, &command.thrift_connection) {
+                thrift.connection.clone_from(connection);
+            }
+        });
         self.session_changed(id);
         Ok(done(true))
+    }
+
+    /// Compares and sets, so that two nodes never send different pages for one call. No actor needs to hear of it.
+    pub(super) fn move_cursor(&mut self, command: &MoveCursor) -> Outcome {
+        self.check_level(THRIFT_LEVEL)?;
+        let job = JobId(command.job);
+        let is_expected = self.statement(job)?.cursor == command.expected;
+        if is_expected {
+            self.registry
+                .update_statement(job, |it| it.cursor = command.next);
+        }
+        Ok(done(is_expected))
     }
 
     /// Returns the state that a client may have lost with its previous connection; `None` if nothing was lost. The loss

@@ -243,6 +243,7 @@ impl Step<'_> {
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportReuse(command) => self.report_reuse(command),
+            Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
         }
     }

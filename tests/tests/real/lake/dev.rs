@@ -34,7 +34,7 @@ fn dev(folder: &Path, store: &ObjectStore, arguments: &str) -> Result<Command> {
         folder,
         &format!("dev --spark-port {} {arguments}", free_port()?),
     )?;
-    for port in ["grpc", "connect", "flight", "livy"] {
+    for port in ["grpc", "connect", "flight", "livy", "thrift"] {
         command.arg(format!(
             "--set=libra.node.{port}=127.0.0.1:{}",
             free_port()?

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt as _, StreamExt as _};
+use libra_config::{Port, PortRow};
 use libra_service::ErrorCode;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -63,6 +64,32 @@ impl Connection {
     }
 }
 
+impl Connection {
+    /// Waits for the client's first bytes. They are read again afterwards.
+    ///
+    /// # Errors
+    /// When the connection ends before.
+    pub async fn peek<const N: usize>(mut self) -> io::Result<(Self, [u8; N])> {
+        let mut first = [0; N];
+        self.read_exact(&mut first).await?;
+        let (reader, writer) = tokio::io::split(self.stream);
+        let stream = tokio::io::join(io::Cursor::new(first).chain(reader), writer);
+        Ok((
+            Self {
+                stream: Either::Right(Box::new(stream)),
+                ..self
+            },
+            first,
+        ))
+    }
+}
+
+impl From<BoxStream<'static, Connection>> for Connections {
+    fn from(connections: BoxStream<'static, Connection>) -> Self {
+        Self(connections)
+    }
+}
+
 impl From<TcpListener> for Connections {
     /// Accepts connections without TLS.
     fn from(listener: TcpListener) -> Self {
@@ -71,12 +98,12 @@ impl From<TcpListener> for Connections {
 }
 
 impl Connections {
-    /// Accepts connections with TLS, if the node has certificates. `is_for_nodes` determines which certificate the
-    /// port shows, and which client certificates it accepts.
+    /// Accepts connections with TLS, if the node has certificates. `port` determines which certificate the
+    /// node shows, and which client certificates it accepts.
     pub fn new(
         listener: TcpListener,
         tls: Option<Tls>,
-        is_for_nodes: bool,
+        port: &'static PortRow,
         unauthenticated: UnauthenticatedConnections,
     ) -> Self {
         let Some(tls) = tls else {
@@ -84,13 +111,7 @@ impl Connections {
         };
         let handshakes = accepted(listener).map(move |(stream, address)| {
             let permit = unauthenticated.add();
-            let secured = handshake(
-                tls.clone(),
-                is_for_nodes,
-                stream,
-                address,
-                Arc::clone(&permit),
-            );
+            let secured = handshake(tls.clone(), port, stream, address, Arc::clone(&permit));
             // Each handshake is a task of its own, because signatures need much CPU time.
             tokio::spawn(async move {
                 let mut until_closed = permit.until_closed();
@@ -162,7 +183,7 @@ fn accepted(listener: TcpListener) -> impl futures::Stream<Item = (TcpStream, So
 /// Performs the TLS handshake. Returns `None` if the client does not use TLS and the port needs it.
 async fn handshake(
     tls: Tls,
-    is_for_nodes: bool,
+    port: &PortRow,
     mut stream: TcpStream,
     address: SocketAddr,
     permit: Arc<ConnectionPermit>,
@@ -181,12 +202,17 @@ async fn handshake(
         return Ok(None);
     }
     let certificates = tls.current();
-    let config = if is_for_nodes {
+    let config = if port.is_for_nodes {
         &certificates.internal
     } else {
         &certificates.public
     };
-    let stream = TlsAcceptor::from(config.clone()).accept(stream).await?;
+    let mut config = Arc::clone(config);
+    if port.port == Port::Thrift {
+        // That port has no HTTP/2.
+        Arc::make_mut(&mut config).alpn_protocols.clear();
+    }
+    let stream = TlsAcceptor::from(config).accept(stream).await?;
     let chain = stream.get_ref().1.peer_certificates();
     let peer = Peer::new(address, Some(&tls), chain, &permit);
     Ok(Some((Either::Right(Box::new(stream)), peer)))

@@ -7,6 +7,7 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
+import org.libra.spark.metadata.JdbcMetadata;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
@@ -82,6 +83,7 @@ final class LibraExtensions {
     ProfileCollector.startListening(context);
     extensions.injectParser(
         (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
+    extensions.injectParser((session, parser) -> JdbcMetadata.wrapParser(parser, (SparkSession) session));
     extensions.injectCheckRule(
         session ->
             plan -> {

@@ -18,6 +18,7 @@ import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.grants.Caller;
@@ -75,35 +76,7 @@ public final class GrantStatements {
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
-    return ForwardingProxy.create(
-        parser,
-        (method, arguments, other) -> {
-          if (!method.getName().startsWith("parsePlan")) {
-            return other.run();
-          }
-          String text = (String) arguments[0];
-          try {
-            return FIRST_WORD.matcher(text).lookingAt()
-                ? new GrantStatements(text, session).parse()
-                : other.run();
-          } catch (ParseException | RuntimeException error) {
-            throw error;
-          } catch (Exception error) {
-            return failing(error);
-          }
-        });
-  }
-
-  /**
-   * Returns a plan that throws this error when it runs. The parser cannot throw it directly,
-   * because {@code ParserInterface} does not declare this checked exception.
-   */
-  private static LogicalPlan failing(Exception error) {
-    ExternalCommandRunner runner =
-        (command, options) -> {
-          throw Errors.throwUnchecked(error);
-        };
-    return new ExternalCommandExecutor(runner, "parse", Map$.MODULE$.empty());
+    return OwnStatements.addTo(parser, FIRST_WORD, text -> new GrantStatements(text, session).parse());
   }
 
   private LogicalPlan parse() {

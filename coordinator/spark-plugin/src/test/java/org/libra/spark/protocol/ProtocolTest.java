@@ -51,7 +51,8 @@ class ProtocolTest {
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("reuse-request", ReuseMessages.Request.class),
           entry("reuse-report", ReuseMessages.Report.class),
-          entry("state", PoolsAndRightsUpdate.class));
+          entry("listing", Listing.class),
+entry("state", PoolsAndRightsUpdate.class));
 
   private static ObjectNode example(String name) throws IOException {
     return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());

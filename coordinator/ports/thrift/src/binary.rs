@@ -1,0 +1,241 @@
+//! The binary transport. With SASL PLAIN, a login comes first, and each message is in a frame. Without SASL there are no
+//! frames, and name and password are in the call `OpenSession`.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::{Bytes, BytesMut};
+use libra_front::tls::Connection;
+use libra_service::{ErrorCode, Held, Holder, Limit, ServiceError};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+use tonic::transport::server::Connected as _;
+
+use crate::call::{Sender, Thrift, invalid_request, too_large};
+use crate::codec::{EXCEPTION, Fields, ParseError, frame, read_frame, read_login, read_message};
+use crate::methods::{answer, reply};
+use crate::sessions::close_abandoned;
+
+/// The status bytes of SASL.
+const START: u8 = 1;
+const BAD: u8 = 3;
+const COMPLETE: u8 = 5;
+
+/// Maximum size of the login. It has room for a large JWT.
+const MAX_LOGIN_BYTES: usize = 64 << 10;
+/// A client can vanish without closing its connection.
+const IDLE_TIMEOUT: Duration = Duration::from_hours(24);
+/// Time for a client to read the error that ends its connection.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// Why a connection ends.
+enum End {
+    /// There is nothing more to say to the client.
+    Closed,
+    Refused(Box<ServiceError>),
+}
+
+impl From<io::Error> for End {
+    fn from(_: io::Error) -> Self {
+        Self::Closed
+    }
+}
+
+impl From<ServiceError> for End {
+    fn from(error: ServiceError) -> Self {
+        if error.code == ErrorCode::Draining {
+            Self::Closed
+        } else {
+            Self::Refused(error.into())
+        }
+    }
+}
+
+struct Transport {
+    thrift: Thrift,
+    connection: Connection,
+    input: BytesMut,
+    has_sasl: bool,
+    sender: Sender,
+    /// `None` before the login.
+    holder: Option<Holder>,
+}
+
+/// Serves a connection until it ends. `first` is its first byte.
+pub(crate) async fn serve(thrift: Thrift, connection: Connection, first: u8) {
+    let sender = Sender {
+        peer: connection.connect_info(),
+        authorization: None,
+        sessions: Some(Arc::default()),
+    };
+    let mut transport = Transport {
+        thrift,
+        connection,
+        input: BytesMut::new(),
+        has_sasl: first == START,
+        sender,
+        holder: None,
+    };
+    if let Err(End::Refused(error)) = transport.run().await {
+        let _ = timeout(LINGER, transport.refuse(&error.message)).await;
+    }
+    close_abandoned(transport.thrift.front.service(), &transport.sender);
+}
+
+impl Transport {
+    async fn run(&mut self) -> Result<(), End> {
+        if self.has_sasl {
+            let (login, _) = self.read(|input| read_login(input).map(drop)).await?;
+            self.log_in(read_login(&mut &login[..]).unwrap_or_default())
+                .await?;
+            self.write(&[COMPLETE, 0, 0, 0, 0]).await?;
+        }
+        loop {
+            let (message, _memory) = if self.has_sasl {
+                let (framed, memory) = self.read(|input| read_frame(input).map(drop)).await?;
+                (framed.slice(4..), memory)
+            } else {
+                self.read(|input| read_message(input).map(drop)).await?
+            };
+            if self.holder.is_none()
+                && let Ok(first) = read_message(&mut &message[..])
+            {
+                let text = |id| {
+                    first
+                        .body
+                        .field(1)
+                        .field(id)
+                        .text()
+                        .filter(|_| first.method == "OpenSession")
+                        .unwrap_or_default()
+                };
+                if let Err(error) = self.log_in((text(2), text(3))).await {
+                    return self.write(&reply(&first, Err(error.into()))).await;
+                }
+            }
+            // A call can last as long as its statement. So this watches whether the client has left.
+            let until_left = async {
+                if !self.input.is_empty()
+                    || self
+                        .connection
+                        .read_buf(&mut self.input)
+                        .await
+                        .is_ok_and(|bytes| bytes > 0)
+                {
+                    std::future::pending::<()>().await;
+                }
+            };
+            let answer = tokio::select! {
+                biased;
+                answer = answer(&self.thrift, &self.sender, message) => answer?,
+                () = until_left => return Ok(()),
+            };
+            self.write_message(answer).await?;
+        }
+    }
+
+    async fn log_in(&mut self, (name, password): (&str, &str)) -> Result<(), ServiceError> {
+        let basic = format!(
+            "Basic {}",
+            BASE64_STANDARD.encode(format!("{name}:{password}"))
+        );
+        self.sender.authorization = Some(basic.into());
+        self.sender.peer.note_request();
+        self.holder = Some(self.thrift.log_in(&self.sender).await?.holder());
+        Ok(())
+    }
+
+    /// Reads until `parse` succeeds. Returns the bytes that it has used, and their part of the node's memory for requests.
+    async fn read(
+        &mut self,
+        parse: fn(&mut &[u8]) -> Result<(), ParseError>,
+    ) -> Result<(Bytes, Option<Held>), End> {
+        let service = self.thrift.front.service();
+        let memory = self
+            .holder
+            .as_ref()
+            .map(|it| it.hold(Limit::RequestBytes, 0))
+            .transpose()?;
+        let limit = if memory.is_some() {
+            service.config().limits.body_bytes
+        } else {
+            MAX_LOGIN_BYTES
+        };
+        loop {
+            let mut rest = &self.input[..];
+            match parse(&mut rest) {
+                Ok(()) => {
+                    // A new buffer, so that an idle connection does not keep the memory of a large request.
+                    let (rest, length) = (BytesMut::from(rest), self.input.len() - rest.len());
+                    return Ok((
+                        std::mem::replace(&mut self.input, rest)
+                            .freeze()
+                            .slice(..length),
+                        memory,
+                    ));
+                }
+                Err(ParseError::Invalid(reason)) => return Err(invalid_request(reason).into()),
+                Err(ParseError::Incomplete) if self.input.len() > limit => {
+                    return Err(too_large(limit).into());
+                }
+                Err(ParseError::Incomplete) => {}
+            }
+            self.input.reserve(4 << 10);
+            let read = tokio::select! {
+                read = timeout(IDLE_TIMEOUT, self.connection.read_buf(&mut self.input)) => read.unwrap_or(Ok(0))?,
+                () = service.drained() => 0,
+            };
+            if read == 0 {
+                return Err(End::Closed);
+            }
+            if let Some(memory) = &memory {
+                memory.grow(read as u64)?;
+            }
+        }
+    }
+
+    async fn write_message(&mut self, message: Vec<u8>) -> Result<(), End> {
+        self.write(&if self.has_sasl {
+            frame(&message)
+        } else {
+            message
+        })
+        .await
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), End> {
+        let limit = self
+            .thrift
+            .front
+            .service()
+            .options()
+            .config
+            .limits
+            .stalled_reader;
+        let written = timeout(limit, async {
+            self.connection.write_all(bytes).await?;
+            self.connection.flush().await
+        });
+        Ok(written.await.map_err(|_| End::Closed)??)
+    }
+
+    async fn refuse(&mut self, reason: &str) -> Result<(), End> {
+        if self.has_sasl && self.holder.is_none() {
+            self.write(&[&[BAD][..], &frame(reason.as_bytes())].concat())
+                .await?;
+        } else {
+            self.write_message(
+                Fields::new()
+                    .bytes(1, reason)
+                    .into_message(EXCEPTION, "", 0),
+            )
+            .await?;
+        }
+        self.connection.shutdown().await?;
+        // The operating system would discard the answer if unread bytes were left.
+        tokio::io::copy(&mut self.connection, &mut tokio::io::sink()).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,180 @@
+//! The sender of a call, and its errors.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_front::tls::Peer;
+use libra_front::{Access, Front, claimed_user, name_and_password};
+use libra_proto::registry::{StatementRecord, StatementState};
+use libra_proto::types::{JobId, UserName};
+use libra_service::{Caller, Credentials, ErrorCode, Service, ServiceError};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use crate::codec::Value;
+use crate::pages::Readers;
+
+/// How long a call waits for a leader of the cluster. Clients do not repeat a call that has got an error.
+pub(crate) const LEADER_WAIT: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(50);
+
+/// The Thrift service of this node. A handle, cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Thrift {
+    pub(crate) front: Front,
+    pub(crate) readers: Arc<Readers>,
+    /// The lines of each statement's log that this node has sent.
+    pub(crate) sent_logs: Arc<Mutex<BTreeMap<JobId, Vec<String>>>>,
+}
+
+/// Who sends calls, and over which transport.
+#[derive(Clone, Default)]
+pub(crate) struct Sender {
+    pub(crate) peer: Peer,
+    /// As in the header of HTTP.
+    pub(crate) authorization: Option<Vec<u8>>,
+    /// The handles of the sessions that a binary connection has used. `None` for HTTP.
+    pub(crate) sessions: Option<Arc<Mutex<BTreeMap<Uuid, Caller>>>>,
+}
+
+impl Sender {
+    /// The id of a binary connection; empty for HTTP.
+    pub(crate) fn connection(&self) -> String {
+        self.sessions
+            .as_ref()
+            .map(|_| self.peer.connection.to_string())
+            .unwrap_or_default()
+    }
+
+    /// The user's name, if nobody checks it.
+    pub(crate) fn claimed_user(&self) -> Option<UserName> {
+        Some(claimed_user(
+            &name_and_password(self.authorization.as_ref()?)?.0,
+        ))
+    }
+}
+
+impl Thrift {
+    pub(crate) fn new(front: Front) -> Self {
+        Self {
+            front,
+            readers: Arc::default(),
+            sent_logs: Arc::default(),
+        }
+    }
+
+    /// Checks the sender's credential. That needs a leader, so this waits for one.
+    pub(crate) async fn authenticate(&self, method: &str, sender: &Sender) -> Access {
+        let until = Instant::now() + LEADER_WAIT;
+        let certificate = sender.peer.user();
+        // Without a login, JDBC sends the name `anonymous`. It must not hide the client's certificate.
+        let has_only_certificate =
+            certificate.is_some() && sender.claimed_user() == Some(UserName::anonymous());
+        let authorization = sender
+            .authorization
+            .as_deref()
+            .filter(|_| !has_only_certificate);
+        let credentials = Credentials {
+            authorization,
+            certificate,
+        };
+        loop {
+            let access = self
+                .front
+                .access(
+                    format!("Thrift/{method}"),
+                    &sender.peer,
+                    credentials.clone(),
+                )
+                .await;
+            if !access
+                .caller_for_statement()
+                .is_err_and(|it| it.code == ErrorCode::NoLeader)
+                || Instant::now() >= until
+            {
+                return access;
+            }
+            sleep(RETRY_EVERY).await;
+        }
+    }
+
+    /// Checks that the sender may make any call at all. Transports do this before they read a large request.
+    pub(crate) async fn log_in(&self, sender: &Sender) -> Result<Access, ServiceError> {
+        let access = self.authenticate("login", sender).await;
+        access
+            .caller_for_statement()
+            .inspect_err(|error| access.record_error(error))?;
+        Ok(access)
+    }
+}
+
+/// A call with an authenticated caller.
+pub(crate) struct Call<'a> {
+    pub(crate) thrift: &'a Thrift,
+    pub(crate) service: &'a Service,
+    pub(crate) sender: &'a Sender,
+    pub(crate) caller: Caller,
+    pub(crate) sequence: i32,
+    pub(crate) request: &'a Value<'a>,
+}
+
+/// Why a call has failed.
+pub(crate) enum Failure {
+    Refused(Box<ServiceError>),
+    /// The statement has failed, or was cancelled.
+    Statement(Arc<StatementRecord>),
+}
+
+impl From<ServiceError> for Failure {
+    fn from(error: ServiceError) -> Self {
+        Self::Refused(error.into())
+    }
+}
+
+impl Failure {
+    /// The SQLSTATE and the message. Those of Spark stay as they are, because tools look for words in them.
+    pub(crate) fn describe(&self) -> (String, String) {
+        match self {
+            Self::Statement(record) if record.state() == StatementState::Cancelled => (
+                "HY008".to_owned(),
+                format!("{} was cancelled", JobId(record.job)),
+            ),
+            Self::Statement(record) => {
+                let error = record.error.clone().unwrap_or_default();
+                (error.sql_state.clone(), error.full_message())
+            }
+            Self::Refused(error) => {
+                let state = match error.code {
+                    ErrorCode::Unauthenticated => "28000",
+                    ErrorCode::Forbidden => "42501",
+                    // A pool of connections replaces a connection after an error of the class 08.
+                    ErrorCode::SessionNotFound
+                    | ErrorCode::SessionClosed
+                    | ErrorCode::SessionFailed => "08003",
+                    _ if error.outcome_unknown => "08007",
+                    _ => "HY000",
+                };
+                (
+                    state.to_owned(),
+                    format!("{} ({})", error.message, error.code.kind().name),
+                )
+            }
+        }
+    }
+}
+
+pub(crate) fn invalid_request(reason: &str) -> ServiceError {
+    ServiceError::new(
+        ErrorCode::InvalidRequest,
+        format!("the request is not valid: {reason}"),
+    )
+}
+
+pub(crate) fn too_large(limit: usize) -> ServiceError {
+    let message = format!(
+        "the request has more than {limit} bytes (after the login: libra.limits.body-bytes)"
+    );
+    ServiceError::new(ErrorCode::BodyTooLarge, message)
+}

@@ -1,0 +1,168 @@
+//! Writes the schema and the rows of a result in Thrift's form: by columns, each with a bitmap of its nulls.
+
+use arrow_array::RecordBatch;
+use bytes::BufMut as _;
+use libra_proto::spark::DataType;
+use libra_proto::spark::data_type::StructField;
+use libra_storage::Column;
+use libra_storage::render::{self, Cells, HiveText, UnknownZone};
+
+use crate::codec::{Fields, frame, kind, length};
+
+/// The `TTypeId` of strings, and of the types that Hive lacks.
+const STRING: i32 = 7;
+const DECIMAL: i32 = 15;
+
+/// The `TTypeId` for a type in Spark's DDL.
+fn type_id(ddl: &str) -> i32 {
+    let mut words = ddl.split(['(', '<', ' ']);
+    match (words.next().unwrap_or_default(), words.next()) {
+        ("boolean", _) => 0,
+        ("tinyint", _) => 1,
+        ("smallint", _) => 2,
+        ("int", _) => 3,
+        ("bigint", _) => 4,
+        ("float", _) => 5,
+        ("double", _) => 6,
+        ("timestamp" | "timestamp_ntz" | "timestamp_ltz", _) => 8,
+        ("binary", _) => 9,
+        ("array", _) => 10,
+        ("map", _) => 11,
+        ("struct", _) => 12,
+        ("decimal", _) => DECIMAL,
+        ("void", _) => 16,
+        ("date", _) => 17,
+        ("interval", Some("year" | "month")) => 20,
+        ("interval", Some(_)) => 21,
+        _ => STRING,
+    }
+}
+
+/// A `TColumn`. `values` are `rows` encoded values.
+fn column(type_id: i32, rows: usize, values: &[u8], nulls: &[u8]) -> Fields {
+    let (field, code) = match type_id {
+        0 => (1, kind::BOOL),
+        1 => (2, kind::BYTE),
+        2 => (3, kind::I16),
+        3 => (4, kind::I32),
+        4 => (5, kind::I64),
+        5 | 6 => (6, kind::DOUBLE),
+        9 => (8, kind::BINARY),
+        _ => (7, kind::BINARY),
+    };
+    Fields::new().nested(
+        field,
+        &Fields::new().list(1, code, rows, values).bytes(2, nulls),
+    )
+}
+
+/// A `TTableSchema`. A statement without columns has one that is called `Result`, as in Spark's Thrift Server.
+pub(crate) fn schema(columns: &[Column]) -> Fields {
+    let named = columns
+        .iter()
+        .map(|it| (it.name.as_str(), it.kind.as_str()));
+    let named = named.chain(columns.is_empty().then_some(("Result", "string")));
+    let described = named.zip(1..).map(|((name, ddl), position)| {
+        let mut entry = Fields::new().int(1, type_id(ddl));
+        if type_id(ddl) == DECIMAL {
+            let numbers = ddl.split(['(', ',', ')']).filter_map(|it| it.parse().ok());
+            let numbers = numbers.map(|it| Fields::new().int(1, it).into_struct());
+            let qualifiers: Vec<_> = ["precision", "scale"].into_iter().zip(numbers).collect();
+            entry = entry.nested(2, &Fields::new().map(1, kind::STRUCT, &qualifiers));
+        }
+        let description = Fields::new().structs(1, vec![Fields::new().nested(1, &entry)]);
+        Fields::new()
+            .bytes(1, name)
+            .nested(2, &description)
+            .int(3, position)
+    });
+    Fields::new().structs(1, described.collect())
+}
+
+/// A `TRowSet` with one column of texts.
+pub(crate) fn lines(lines: &[String]) -> Fields {
+    let values: Vec<_> = lines.iter().flat_map(|it| frame(it.as_bytes())).collect();
+    row_set(
+        0,
+        vec![column(
+            STRING,
+            lines.len(),
+            &values,
+            &vec![0; lines.len().div_ceil(8)],
+        )],
+    )
+}
+
+/// A `TRowSet` with the rows of `parts`. `start` is the index of the first one in the result.
+pub(crate) fn rows(
+    fields: &[StructField],
+    start: u64,
+    parts: &[RecordBatch],
+) -> Result<Fields, UnknownZone> {
+    if fields.is_empty() {
+        return Ok(lines(&vec![
+            String::new();
+            parts.iter().map(RecordBatch::num_rows).sum()
+        ]));
+    }
+    let mut text = HiveText::default();
+    let columns =
+        fields
+            .iter()
+            .zip(render::columns(fields))
+            .enumerate()
+            .map(|(at, (field, described))| {
+                let spark_type = DataType::nested(&field.data_type);
+                let (mut values, mut nulls, mut rows) = (Vec::new(), Vec::new(), 0_usize);
+                for part in parts {
+                    let cells =
+                        Cells::new(&spark_type, part.schema_ref().field(at), part.column(at));
+                    nulls.resize((rows + part.num_rows()).div_ceil(8), 0);
+                    for row in 0..part.num_rows() {
+                        nulls[rows / 8] |= u8::from(cells.is_null(row)) << (rows % 8);
+                        write_value(&mut values, &mut text, &cells, row)?;
+                        rows += 1;
+                    }
+                }
+                Ok(column(type_id(&described.kind), rows, &values, &nulls))
+            });
+    Ok(row_set(start, columns.collect::<Result<_, _>>()?))
+}
+
+/// A null has a value too, which clients ignore.
+fn write_value(
+    out: &mut Vec<u8>,
+    text: &mut HiveText,
+    cells: &Cells<'_>,
+    row: usize,
+) -> Result<(), UnknownZone> {
+    match cells {
+        Cells::Boolean(array) => out.put_u8(array.value(row).into()),
+        Cells::Byte(array) => out.put_i8(array.value(row)),
+        Cells::Short(array) => out.put_i16(array.value(row)),
+        Cells::Int(array) => out.put_i32(array.value(row)),
+        Cells::Long(array) => out.put_i64(array.value(row)),
+        // Through its text, so that 0.1 stays 0.1.
+        Cells::Float(array) => {
+            out.put_f64(array.value(row).to_string().parse().unwrap_or(f64::NAN))
+        }
+        Cells::Double(array) => out.put_f64(array.value(row)),
+        _ => {
+            out.put_u32(0);
+            let begin = out.len();
+            if !cells.is_null(row) {
+                text.write(out, cells, row)?;
+            }
+            let length = length(out.len() - begin);
+            out[begin - 4..begin].copy_from_slice(&length);
+        }
+    }
+    Ok(())
+}
+
+fn row_set(start: u64, columns: Vec<Fields>) -> Fields {
+    Fields::new()
+        .long(1, start)
+        .structs(2, Vec::new())
+        .structs(3, columns)
+}

@@ -1,0 +1,220 @@
+//! Sends the schema, the rows and the log of an operation.
+//!
+//! **Invariant:** a page is sent only after the registry has its cursor. So no node skips a row or sends one twice, and a
+//! repeated call gets the same page.
+
+use std::time::Duration;
+
+use libra_proto::registry::Cursor;
+use libra_proto::types::JobId;
+use libra_service::{ErrorCode, ServiceError, StatementSnapshot};
+use libra_storage::render;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, invalid_request};
+use crate::codec::Fields;
+use crate::columns;
+use crate::operations::find;
+use crate::pages::Reader;
+use crate::sessions::{Session, until_succeeded};
+
+/// Codes of `TFetchOrientation`, and the `fetchType` of logs.
+const NEXT: i64 = 0;
+const PRIOR: i64 = 1;
+const FIRST: i64 = 4;
+const LOG: i64 = 1;
+
+const DEFAULT_PAGE_ROWS: u64 = 1_000;
+const MAX_PAGE_ROWS: u64 = 100_000;
+/// The number of statements for which a node remembers how much of their logs it has sent.
+const MAX_SENT_LOGS: usize = 4_096;
+/// When the rows of a running statement break off, its error follows within this time.
+const END_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) async fn schema(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (session, statement) = find(call).await?;
+    let statement = until_succeeded(call.service, statement.job()).await?;
+    let columns = match statement.result_summary()? {
+        Some(summary) => summary.schema,
+        None => match &*call.thrift.readers.of(statement.job()).lock().await {
+            Some(reader) => render::columns(&reader.fields),
+            None => {
+                call.service
+                    .columns_once(&session.caller, &statement)
+                    .await?
+                    .0
+            }
+        },
+    };
+    Ok(Fields::new().nested(2, &columns::schema(&columns)))
+}
+
+pub(crate) async fn results(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (session, statement) = find(call).await?;
+    if call.request.field(4).number() == Some(LOG) {
+        return Ok(response(
+            &columns::lines(&new_log_lines(call, &session, &statement)),
+            false,
+        ));
+    }
+    let (job, until) = (statement.job(), Instant::now() + LEADER_WAIT);
+    if statement.is_past {
+        // This fails with the reason.
+        call.service
+            .open_result(&session.caller, &statement)
+            .await?;
+    }
+    let place = call.thrift.readers.of(job);
+    let mut reader = place.lock().await;
+    loop {
+        match try_fetch(call, &session, job, &mut reader).await {
+            Ok(Some(response)) => return Ok(response),
+            Ok(None) => {}
+            Err(Failure::Refused(error))
+                if error.code == ErrorCode::ResultUnavailable && Instant::now() < until =>
+            {
+                sleep(RETRY_EVERY).await
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+}
+
+/// `None` if another call has moved the cursor meanwhile.
+async fn try_fetch(
+    call: &Call<'_>,
+    session: &Session,
+    job: JobId,
+    kept: &mut Option<Reader>,
+) -> Result<Option<Fields>, Failure> {
+    let service = call.service;
+    let caller = || {
+        session
+            .caller
+            .clone()
+            .with_leader_deadline(Instant::now() + LEADER_WAIT)
+    };
+    // While the session stays with one binary connection, all its cursors have moved through this node.
+    if call.sender.sessions.is_none() {
+        service.catch_up(&caller()).await?;
+    }
+    let statement = match kept {
+        Some(_) => service.local_statement(job, None)?,
+        None => until_succeeded(service, job).await?,
+    };
+    let last = statement.record.cursor.unwrap_or_default();
+    let wanted = wanted_page(call, session.call_number(call), last)?;
+    let mut reader = match kept.take_if(|it| it.reaches(wanted.start)) {
+        Some(reader) => reader,
+        None => Reader::open(service, &caller(), &statement, wanted.start).await?,
+    };
+    let page = match reader.page(wanted.start, wanted.end - wanted.start).await {
+        Ok(page) => page,
+        Err(error) => {
+            let ended = service
+                .until_ended(job, None, Instant::now() + END_TIMEOUT)
+                .await?;
+            let has_failed = ended.has_ended() && !ended.has_result();
+            return Err(if has_failed {
+                Failure::Statement(ended.record)
+            } else {
+                error.into()
+            });
+        }
+    };
+    let reader = kept.insert(reader);
+    let rows = columns::rows(&reader.fields, wanted.start, &page.parts);
+    let rows =
+        rows.map_err(|error| ServiceError::new(ErrorCode::InvalidRequest, error.to_string()))?;
+    let next = Cursor {
+        end: page.end,
+        ..wanted
+    };
+    // Behind the last row, all calls get the same empty page.
+    let is_at_end = page.parts.is_empty() && next.end == last.end;
+    if is_at_end && reader.is_stored {
+        *kept = None;
+    }
+    let is_current =
+        next == last || is_at_end || service.move_cursor(&caller(), &statement, next).await?;
+    Ok(is_current.then(|| response(&rows, page.has_more)))
+}
+
+/// The rows that a call asks for, after the page `last`.
+fn wanted_page(call: &Call<'_>, sequence: i32, last: Cursor) -> Result<Cursor, ServiceError> {
+    if sequence != 0 && last.sequence != 0 {
+        match sequence.wrapping_sub(last.sequence) {
+            0 => return Ok(last),
+            ..0 => {
+                return Err(invalid_request(
+                    "it is older than the last FetchResults of this operation",
+                ));
+            }
+            1.. => {}
+        }
+    }
+    let rows = call.request.field(3).number().filter(|it| *it > 0);
+    let rows = rows
+        .map_or(DEFAULT_PAGE_ROWS, i64::cast_unsigned)
+        .min(MAX_PAGE_ROWS);
+    let start = match call.request.field(2).number().unwrap_or(NEXT) {
+        NEXT => last.end,
+        PRIOR => last.start.saturating_sub(rows),
+        FIRST => 0,
+        other => {
+            return Err(ServiceError::invalid(
+                "orientation",
+                other.to_string(),
+                "FETCH_NEXT, FETCH_PRIOR or FETCH_FIRST",
+            ));
+        }
+    };
+    Ok(Cursor {
+        sequence,
+        start,
+        end: start + rows,
+    })
+}
+
+fn response(rows: &Fields, has_more: bool) -> Fields {
+    Fields::new().flag(2, has_more).nested(3, rows)
+}
+
+/// The log is made from the statement's present state. Clients ask until they get no new line.
+fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapshot) -> Vec<String> {
+    let (job, record) = (statement.job(), &statement.record);
+    let mut lines = session.thrift.notes.clone();
+    lines.push(format!(
+        "{job} in the pool {}: {}",
+        record.pool,
+        record.state().label()
+    ));
+    let waiting = statement.waiting_for.as_ref();
+    lines.extend(waiting.map(|it| {
+        format!(
+            "{job} waits for {}, behind {}",
+            json!(it.reason()),
+            it.ahead
+        )
+    }));
+    let progress = statement.live.progress.filter(|_| !statement.has_ended());
+    lines.extend(progress.map(|it| {
+        format!(
+            "{job} has done {} of {} tasks",
+            it.completed_tasks, it.total_tasks
+        )
+    }));
+    lines.extend(
+        record
+            .reused_from()
+            .map(|_| format!("{job} got the result of an equal query")),
+    );
+    let mut logs = call.thrift.sent_logs.lock();
+    if logs.len() >= MAX_SENT_LOGS && !logs.contains_key(&job) {
+        logs.pop_first();
+    }
+    let sent = logs.insert(job, lines.clone()).unwrap_or_default();
+    lines.retain(|line| call.request.field(2).number() == Some(FIRST) || !sent.contains(line));
+    lines
+}

@@ -1,0 +1,81 @@
+//! The port for clients of HiveServer2's Thrift protocol: beeline, Hive JDBC, PyHive, impyla and dbt.
+//!
+//! A Thrift session is a Spark session of its own, and an operation is a normal statement. So are the metadata calls,
+//! which Libra's plug-in answers. Numbers of fields and constants are those of Hive's `TCLIService.thrift`.
+//!
+//! - `codec`: Thrift's binary protocol. `binary`, `http`: the transports. The first bytes of a connection select one.
+//! - `call`: the sender of a call, and its errors. `methods`: the table of methods.
+//! - `sessions`, `operations`, `fetch`: the methods. `pages`: reads rows. `columns`: writes them.
+//!
+//! **Invariant:** sessions, statements and cursors are in the registry, so any node can answer the next call. Only a
+//! result that is too large to be stored must be read through one node.
+
+mod binary;
+mod call;
+pub mod codec;
+mod columns;
+mod fetch;
+mod http;
+mod methods;
+mod operations;
+mod pages;
+mod sessions;
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::channel::mpsc;
+use libra_front::tls::Connections;
+use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use call::Thrift;
+
+/// Time for open calls to finish when the node stops.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
+/// Serves clients until `closing` is cancelled.
+pub fn start(mut connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
+    let limits = &front.service().options().config.limits;
+    let options = HttpServerOptions {
+        header_bytes: limits.header_bytes,
+        stalled_reader: limits.stalled_reader,
+        shutdown_grace: SHUTDOWN_GRACE,
+    };
+    let thrift = Thrift::new(front);
+    let (to_http, for_http) = mpsc::unbounded();
+    let http = serve_http(
+        for_http.boxed().into(),
+        http::router(thrift.clone()),
+        options,
+        closing.clone(),
+    );
+    let closed = closing.clone();
+    let accept = async move {
+        let (mut tasks, mut clock) = (JoinSet::new(), tokio::time::interval(pages::IDLE_TIMEOUT));
+        loop {
+            tokio::select! {
+                () = closed.cancelled() => break,
+                _ = clock.tick() => thrift.readers.remove_idle(options.stalled_reader),
+                Some(_) = tasks.join_next() => {}
+                Some(Ok(connection)) = connections.next() => {
+                    let (thrift, to_http) = (thrift.clone(), to_http.clone());
+                    tasks.spawn(async move {
+                        match connection.peek().await {
+                            // HTTP/2 would let a client without a login hold the headers of many requests.
+                            Err(_) | Ok((_, [b'P', b'R'])) => {}
+                            Ok((connection, [b'A'..=b'Z', _])) => drop(to_http.unbounded_send(connection)),
+                            Ok((connection, [first, _])) => binary::serve(thrift, connection, first).await,
+                        }
+                    });
+                }
+            }
+        }
+        drop(connections);
+        while tasks.join_next().await.is_some() {}
+    };
+    PortServer::start(closing, SHUTDOWN_GRACE, async {
+        tokio::join!(http, accept);
+    })
+}

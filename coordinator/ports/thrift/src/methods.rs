@@ -1,0 +1,141 @@
+//! The table of methods, and what all of them share: authentication, limits, audit and the status of the answer.
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use libra_service::{ErrorCode, Limit, ServiceError};
+use tokio::time::Instant;
+
+use crate::call::{Call, Failure, LEADER_WAIT, Sender, Thrift, invalid_request};
+use crate::codec::{CALL, EXCEPTION, Fields, Message, ParseError, REPLY, read_message};
+use crate::{fetch, operations, sessions};
+
+/// Codes of `TStatusCode` and of `TApplicationException`.
+const SUCCESS: i32 = 0;
+const ERROR: i32 = 3;
+const UNKNOWN_METHOD: i32 = 1;
+
+type Method = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Fields, Failure>>;
+
+/// A recently expired credential may call these, for the statements that it has submitted.
+fn method_for_statement(name: &str) -> Option<Method> {
+    Some(match name {
+        "GetOperationStatus" => |call| operations::status(call).boxed(),
+        "CancelOperation" | "CloseOperation" => |call| operations::close(call).boxed(),
+        "GetResultSetMetadata" => |call| fetch::schema(call).boxed(),
+        "FetchResults" => |call| fetch::results(call).boxed(),
+        _ => return None,
+    })
+}
+
+fn method_for_session(name: &str) -> Option<Method> {
+    use operations::list;
+    Some(match name {
+        "OpenSession" => |call| sessions::open(call).boxed(),
+        "CloseSession" => |call| sessions::close(call).boxed(),
+        "GetInfo" => |call| sessions::info(call).boxed(),
+        "SetClientInfo" => |call| sessions::check(call).boxed(),
+        "ExecuteStatement" => |call| operations::execute(call).boxed(),
+        "GetTypeInfo" => |call| list(call, 1, "types").boxed(),
+        "GetCatalogs" => |call| list(call, 2, "catalogs").boxed(),
+        "GetSchemas" => |call| list(call, 3, "schemas").boxed(),
+        "GetTables" => |call| list(call, 4, "tables").boxed(),
+        "GetTableTypes" => |call| list(call, 5, "table-types").boxed(),
+        "GetColumns" => |call| list(call, 6, "columns").boxed(),
+        "GetFunctions" => |call| list(call, 7, "functions").boxed(),
+        "GetPrimaryKeys" => |call| list(call, 8, "primary-keys").boxed(),
+        "GetCrossReference" => |call| list(call, 8, "foreign-keys").boxed(),
+        _ => return None,
+    })
+}
+
+/// Answers a call. It runs in a task of its own, so a client that leaves never interrupts it halfway.
+///
+/// # Errors
+/// If there is no answer: the message is not valid, or this node is shutting down.
+pub(crate) async fn answer(
+    thrift: &Thrift,
+    sender: &Sender,
+    message: Bytes,
+) -> Result<Vec<u8>, ServiceError> {
+    let (thrift, sender) = (thrift.clone(), sender.clone());
+    let task = tokio::spawn(async move {
+        match read_message(&mut &message[..]) {
+            Ok(message) if message.kind == CALL => answer_parsed(&thrift, &sender, &message).await,
+            Err(ParseError::Invalid(reason)) => Err(invalid_request(reason)),
+            Ok(_) | Err(ParseError::Incomplete) => Err(invalid_request("it is no whole call")),
+        }
+    });
+    task.await.map_err(ServiceError::internal)?
+}
+
+async fn answer_parsed(
+    thrift: &Thrift,
+    sender: &Sender,
+    message: &Message<'_>,
+) -> Result<Vec<u8>, ServiceError> {
+    let name = message.method;
+    let Some(method) = method_for_statement(name).or(method_for_session(name)) else {
+        let exception = Fields::new()
+            .bytes(1, format!("Invalid method name: '{name}'"))
+            .int(2, UNKNOWN_METHOD);
+        return Ok(exception.into_message(EXCEPTION, name, message.sequence));
+    };
+    let access = thrift.authenticate(name, sender).await;
+    let outcome = async {
+        let caller = match method_for_statement(name) {
+            Some(_) => access.caller_for_statement()?,
+            None => access.caller()?,
+        };
+        let _held = access.holder().hold(Limit::Requests, 1)?;
+        let call = Call {
+            thrift,
+            service: thrift.front.service(),
+            sender,
+            caller: caller.with_leader_deadline(Instant::now() + LEADER_WAIT),
+            sequence: message.sequence,
+            request: message.body.field(1),
+        };
+        access.run_while_valid(true, method(&call)).await?
+    };
+    let outcome = outcome.await;
+    if let Err(Failure::Refused(error)) = &outcome {
+        if error.code == ErrorCode::Draining {
+            return Err(ServiceError::clone(error));
+        }
+        access.record_error(error);
+        if let Some(cause) = &error.cause {
+            tracing::error!(cause, "{name} of a Thrift client failed");
+        }
+    }
+    Ok(reply(message, outcome))
+}
+
+/// Encodes the answer to a call.
+pub(crate) fn reply(message: &Message<'_>, outcome: Result<Fields, Failure>) -> Vec<u8> {
+    let response = match outcome {
+        Ok(response) => response.nested(1, &Fields::new().int(1, SUCCESS)),
+        Err(failure) => {
+            // Clients refuse an answer without its required fields, and would hide the error.
+            let required = match message.method {
+                "OpenSession" => {
+                    Fields::new().int(2, sessions::protocol_version(message.body.field(1)))
+                }
+                "GetInfo" => Fields::new().nested(2, &Fields::new().bytes(1, "")),
+                _ => Fields::new(),
+            };
+            let (state, text) = failure.describe();
+            required.nested(
+                1,
+                &Fields::new()
+                    .int(1, ERROR)
+                    .bytes(3, state)
+                    .int(4, 0)
+                    .bytes(5, text),
+            )
+        }
+    };
+    Fields::new()
+        .nested(0, &response)
+        .into_message(REPLY, message.method, message.sequence)
+}

@@ -1,0 +1,186 @@
+//! Operations: starts, watches and stops their statements.
+
+use std::time::Duration;
+
+use libra_api::SubmitRequest;
+use libra_proto::registry::StatementState;
+use libra_proto::sql::quoted;
+use libra_proto::types::{ErrorClass, JobId};
+use libra_service::{ErrorCode, ServiceError, StatementSnapshot};
+use serde_json::json;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::call::{Call, Failure, invalid_request};
+use crate::codec::{Fields, Value};
+use crate::sessions::{Session, until_succeeded};
+
+/// How long a poll waits. JDBC polls without a pause, and cannot cancel meanwhile.
+const JDBC_POLL: Duration = Duration::from_secs(1);
+/// Python's clients, which do not count their calls, sleep after a poll: dbt for 5 s.
+const PYTHON_POLL: Duration = Duration::from_secs(5);
+
+/// Codes of `TOperationState`.
+const RUNNING: i32 = 1;
+const FINISHED: i32 = 2;
+const CANCELED: i32 = 3;
+const ERROR: i32 = 5;
+const PENDING: i32 = 7;
+const TIMED_OUT: i32 = 8;
+
+/// A response with the handle of a statement. It names the session too, because a restore can give the number of a
+/// statement to another one. `kind` is a `TOperationType`.
+fn with_handle(session: &Session, job: JobId, kind: i32) -> Fields {
+    let guid = Uuid::from_u64_pair(session.handle.as_u64_pair().0, job.0);
+    let identifier = Fields::new().bytes(1, guid).bytes(2, session.handle);
+    Fields::new().nested(
+        2,
+        &Fields::new()
+            .nested(1, &identifier)
+            .int(2, kind)
+            .flag(3, true),
+    )
+}
+
+/// The statement that a call is about, as this node knows it. Hive JDBC 2.3 polls for each row, so this rarely asks the leader.
+pub(crate) async fn find(call: &Call<'_>) -> Result<(Session, StatementSnapshot), ServiceError> {
+    let session = Session::of(call).await?;
+    let guid = call
+        .request
+        .field(1)
+        .field(1)
+        .field(1)
+        .bytes()
+        .unwrap_or_default();
+    let job = JobId(
+        Uuid::from_slice(guid)
+            .map_err(|_| invalid_request("it has no handle"))?
+            .as_u64_pair()
+            .1,
+    );
+    let is_known = call.service.local_statement(job, None).is_ok();
+    let caller = session.caller.clone().with_stale_reads(is_known);
+    let statement = call
+        .service
+        .statement(&caller, job, Some(&session.id))
+        .await?;
+    Ok((session, statement))
+}
+
+pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (session, overlay) = (Session::of(call).await?, call.request.field(3));
+    let text = call
+        .request
+        .field(2)
+        .text()
+        .ok_or_else(|| invalid_request("it has no statement in UTF-8"))?;
+    let request = SubmitRequest {
+        timeout_seconds: call
+            .request
+            .field(5)
+            .number()
+            .filter(|it| *it > 0)
+            .map(|it| it as f64),
+        ..SubmitRequest::sql(command_of_kyuubi(overlay).unwrap_or_else(|| text.to_owned()))
+    };
+    let statement = session.submit(call, request, overlay).await?;
+    if call
+        .request
+        .field(4)
+        .number()
+        .is_none_or(|runs_async| runs_async == 0)
+    {
+        until_succeeded(call.service, statement.job()).await?;
+    }
+    Ok(with_handle(&session, statement.job(), 0))
+}
+
+/// Kyuubi's JDBC driver sends these commands as settings.
+fn command_of_kyuubi(overlay: &Value<'_>) -> Option<String> {
+    overlay.entries().find_map(|(key, value)| match key {
+        "kyuubi.operation.get.current.catalog" => Some("SELECT current_catalog()".to_owned()),
+        "kyuubi.operation.set.current.catalog" => Some(format!("SET CATALOG {}", quoted(value))),
+        _ => None,
+    })
+}
+
+/// Answers a metadata call with a statement for Libra's plug-in: see `listing` in `proto/plugin`. Clients read its rows without a poll.
+pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Fields, Failure> {
+    let session = Session::of(call).await?;
+    let text = |id| call.request.field(id).text();
+    let types: Vec<_> = call
+        .request
+        .field(5)
+        .items()
+        .iter()
+        .filter_map(Value::text)
+        .collect();
+    let listing = json!({"what": what, "catalog": text(2), "schema": text(3), "name": text(4), "column": text(5), "types": types});
+    let request = SubmitRequest {
+        description: Some(format!("Thrift: a client lists {what}")),
+        ..SubmitRequest::sql(format!("SHOW JDBC METADATA {listing}"))
+    };
+    let job = session.submit(call, request, &Value::Absent).await?.job();
+    match until_succeeded(call.service, job).await {
+        Ok(_) => Ok(with_handle(&session, job, kind)),
+        Err(Failure::Statement(record))
+            if record
+                .error
+                .as_ref()
+                .is_some_and(|it| it.error_class == "PARSE_SYNTAX_ERROR") =>
+        {
+            let message = "metadata calls need the plug-in of this version of Libra in Spark";
+            Err(ServiceError::new(ErrorCode::NotImplemented, message).into())
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (_, mut statement) = find(call).await?;
+    if !statement.is_readable() {
+        let until = Instant::now()
+            + if call.sequence == 0 {
+                PYTHON_POLL
+            } else {
+                JDBC_POLL
+            };
+        statement = call.service.until_readable(statement.job(), until).await?;
+    }
+    let record = &statement.record;
+    let has_timed_out = record
+        .error
+        .as_ref()
+        .is_some_and(|it| it.error_class == ErrorClass::Timeout.name());
+    let state = match record.state() {
+        StatementState::Cancelled => CANCELED,
+        // Only clients that set a time limit know this state.
+        StatementState::Failed if has_timed_out && record.timeout_ms != 0 => TIMED_OUT,
+        StatementState::Failed => ERROR,
+        _ if statement.is_readable() => FINISHED,
+        StatementState::Queued => PENDING,
+        _ => RUNNING,
+    };
+    let response = Fields::new()
+        .int(2, state)
+        .long(7, record.submitted_at_ms)
+        .long(8, record.completed_at_ms)
+        .flag(9, true);
+    if record.error.is_none() {
+        return Ok(response);
+    }
+    let (sql_state, message) = Failure::Statement(statement.record).describe();
+    Ok(response.bytes(3, sql_state).int(4, 0).bytes(5, message))
+}
+
+/// Cancels the statement if it still runs, and frees what this node has for it.
+pub(crate) async fn close(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (session, statement) = find(call).await?;
+    let was_read = call.thrift.readers.remove(statement.job());
+    if !statement.has_ended() && !was_read {
+        call.service
+            .cancel(&session.caller, statement.job(), None)
+            .await?;
+    }
+    Ok(Fields::new())
+}

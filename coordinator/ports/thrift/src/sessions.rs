@@ -1,0 +1,395 @@
+//! Sessions: their handles, settings and end. A handle is a random UUID, and only the session's user or an administrator can use it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use libra_api::SubmitRequest;
+use libra_front::claimed_user;
+use libra_proto::registry::{SessionRecord, StatementSource, ThriftSession};
+use libra_proto::sql::{KEYWORDS, quoted};
+use libra_proto::types::{JobId, SessionId};
+use libra_service::{
+    Caller, Client, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot,
+    Submission, body_hash, without_ignored,
+};
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use crate::call::{Call, Failure, LEADER_WAIT, Sender, invalid_request};
+use crate::codec::{Fields, Value, frame, kind};
+
+/// V6 and V10 on the wire. V6 is the first version with rows in columns.
+const OLDEST_VERSION: i32 = 5;
+const NEWEST_VERSION: i32 = 9;
+/// The session of a binary connection stays for this long after it, because some clients connect again.
+const RECONNECT_TIME: Duration = Duration::from_secs(30);
+/// Longer than any statement.
+const FOR_EVER: Duration = Duration::from_hours(365 * 24);
+
+/// The settings that name the pool: Libra's own, and that of Spark's Thrift Server.
+const POOL_KEYS: [&str; 2] = ["libra.pool", "spark.sql.thriftserver.scheduler.pool"];
+const FETCH_SIZE: &str = "hive.server2.thrift.resultset.default.fetch.size";
+/// Settings with these prefixes are not meant for Spark.
+const SERVER_PREFIXES: [&str; 3] = ["use:", "hive.server2.", "kyuubi."];
+
+/// The session of a call.
+pub(crate) struct Session {
+    pub(crate) handle: Uuid,
+    pub(crate) id: SessionId,
+    pub(crate) record: SessionRecord,
+    pub(crate) thrift: ThriftSession,
+    /// The caller, acting for the session's user.
+    pub(crate) caller: Caller,
+}
+
+impl Session {
+    async fn find(service: &Service, caller: &Caller, handle: Uuid) -> Result<Self, ServiceError> {
+        let record = service.thrift_session(caller, handle).await?;
+        Ok(Self {
+            handle,
+            id: record.session_id.parse().map_err(ServiceError::internal)?,
+            thrift: record
+                .client
+                .as_ref()
+                .and_then(|it| it.thrift.clone())
+                .unwrap_or_default(),
+            caller: caller.clone().on_behalf_of(record.user.parse().ok())?,
+            record,
+        })
+    }
+
+    /// The live session of a call. The handle of a session and that of an operation both have its UUID as their secret.
+    pub(crate) async fn of(call: &Call<'_>) -> Result<Self, ServiceError> {
+        let session = Self::find(call.service, &call.caller, handle_of(call)?).await?;
+        if !session.record.state().is_live() {
+            let message = format!("session `{}` has ended: connect again", session.id);
+            return Err(ServiceError::new(ErrorCode::SessionClosed, message));
+        }
+        let connection = call.sender.connection();
+        if session.thrift.connection != connection {
+            call.service
+                .record_thrift_connection(&session.caller, &session.record, &connection)
+                .await?;
+            remember(call.sender, session.handle, &session.caller);
+        }
+        call.service.touch_client_session(&session.id).await;
+        Ok(session)
+    }
+
+    /// The number by which a repeated call is recognized; 0 if there is none. Only clients of HTTP repeat calls. A client
+    /// that sends the same number with all calls does not mean that they are the same call.
+    pub(crate) fn call_number(&self, call: &Call<'_>) -> i32 {
+        let is_counted =
+            call.sender.sessions.is_none() && call.sequence != self.thrift.first_sequence;
+        if is_counted { call.sequence } else { 0 }
+    }
+
+    /// Submits a statement. `overlay` has the settings that count only for it.
+    pub(crate) async fn submit(
+        &self,
+        call: &Call<'_>,
+        mut request: SubmitRequest,
+        overlay: &Value<'_>,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        if call.sender.sessions.is_none() {
+            // The SET before may have gone through another node.
+            call.service.catch_up(&self.caller).await?;
+        }
+        // After a SET with a wrong pool or tag, the next SET must still run.
+        let first_word = request.code.split_whitespace().next().unwrap_or_default();
+        let is_setting = libra_proto::sql::is_one_of(first_word, &["SET", "RESET"]);
+        let state = call.service.session_state(&self.id).filter(|_| !is_setting);
+        let setting = |keys: &[&str]| {
+            let given = overlay
+                .entries()
+                .find(|it| keys.contains(&it.0))
+                .map(|it| it.1.to_owned());
+            let mut changes = state.iter().flat_map(|it| &it.objects);
+            let changed = changes.rfind(|it| it.kind == "setting" && keys.contains(&&*it.name));
+            let first = || {
+                keys.iter()
+                    .find_map(|key| self.record.conf.get(*key).cloned())
+            };
+            given
+                .or_else(|| serde_json::from_str(&changed?.value).ok())
+                .or_else(first)
+        };
+        request.pool = setting(&POOL_KEYS);
+        let tags = setting(&["libra.tags"]).unwrap_or_default();
+        request.tags = tags
+            .split(',')
+            .map(str::trim)
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect();
+        let (idempotency_key, body_hash) = match self.call_number(call) {
+            0 => Default::default(),
+            number => {
+                let hash = body_hash(&request.code.as_str().into());
+                (
+                    format!(
+                        "thrift/{}\n{number} {}",
+                        self.handle,
+                        BASE64_STANDARD.encode(&hash)
+                    ),
+                    hash,
+                )
+            }
+        };
+        let submission = Submission {
+            session: self.id.clone(),
+            request,
+            idempotency_key,
+            body_hash,
+            source: StatementSource::Thrift,
+            client: Some(Client::InOpenSession),
+            trace_context: None,
+        };
+        Ok(call
+            .service
+            .submit(&self.caller, submission)
+            .await?
+            .statement)
+    }
+}
+
+/// Waits until the rows of a statement can be read.
+pub(crate) async fn until_succeeded(
+    service: &Service,
+    job: JobId,
+) -> Result<StatementSnapshot, Failure> {
+    let statement = service
+        .until_readable(job, Instant::now() + FOR_EVER)
+        .await?;
+    if !statement.is_readable() {
+        return Err(ServiceError::new(ErrorCode::Draining, "this node is shutting down").into());
+    }
+    if statement.has_ended() && !statement.has_result() {
+        return Err(Failure::Statement(statement.record));
+    }
+    Ok(statement)
+}
+
+fn handle_of(call: &Call<'_>) -> Result<Uuid, ServiceError> {
+    let secret = call
+        .request
+        .field(1)
+        .field(1)
+        .field(2)
+        .bytes()
+        .unwrap_or_default();
+    Uuid::from_slice(secret).map_err(|_| invalid_request("it has no handle"))
+}
+
+fn remember(sender: &Sender, handle: Uuid, caller: &Caller) {
+    if let Some(sessions) = &sender.sessions {
+        sessions.lock().insert(handle, caller.clone());
+    }
+}
+
+/// The answer to the version that an `OpenSession` asks for. PyHive accepts only its own.
+pub(crate) fn protocol_version(request: &Value<'_>) -> i32 {
+    let asked = request.field(1).number().and_then(|it| it.try_into().ok());
+    asked.unwrap_or(NEWEST_VERSION).min(NEWEST_VERSION)
+}
+
+pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (service, version) = (call.service, protocol_version(call.request));
+    if version < OLDEST_VERSION {
+        return Err(ServiceError::invalid(
+            "client_protocol",
+            format!("V{}", version + 1),
+            "V6 or later",
+        )
+        .into());
+    }
+    let bare = |key: &str| {
+        let prefixes = ["set:hiveconf:", "set:hivevar:", "set:"];
+        prefixes
+            .iter()
+            .find_map(|it| key.strip_prefix(it))
+            .unwrap_or(key)
+            .to_owned()
+    };
+    let given: BTreeMap<_, _> = call
+        .request
+        .field(4)
+        .entries()
+        .map(|(key, value)| (bare(key), value.to_owned()))
+        .collect();
+    let claimed = call
+        .sender
+        .claimed_user()
+        .filter(|_| call.caller.identity().is_none());
+    let proxied = given
+        .get("hive.server2.proxy.user")
+        .map(|it| claimed_user(it));
+    let caller = call.caller.clone().on_behalf_of(proxied.or(claimed))?;
+
+    let mut conf = given.clone();
+    conf.retain(|key, _| !SERVER_PREFIXES.iter().any(|it| key.starts_with(it)));
+    let (conf, notes) = without_ignored(&service.config(), conf);
+    let pool = POOL_KEYS.iter().find_map(|key| given.get(*key).cloned());
+    let new = NewClientSession {
+        spark_session_id: Uuid::new_v4().to_string(),
+        // Clients open many short sessions. So those of one user share a Spark application, if Libra launches any.
+        host: "thrift"
+            .parse()
+            .ok()
+            .filter(|_| service.config().launches()),
+        pool: pool.unwrap_or_else(|| service.default_pool(&caller)),
+        conf,
+        thrift: Some(ThriftSession {
+            first_sequence: call.sequence,
+            connection: call.sender.connection(),
+            notes,
+        }),
+        ..NewClientSession::default()
+    };
+    let handle = Uuid::new_v4();
+    remember(call.sender, handle, &caller);
+    service.open_thrift_session(&caller, handle, new).await?;
+
+    let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
+    let session = Session::find(service, &caller, handle).await?;
+    if let Err(failure) = use_schema(call, &session, &given).await {
+        service.close_session(&caller, &session.id).await?;
+        return Err(failure);
+    }
+    let identifier = Fields::new().bytes(1, handle).bytes(2, handle);
+    let fetch_size = given.get(FETCH_SIZE).map_or("1000", String::as_str);
+    let response = Fields::new()
+        .int(2, version)
+        .nested(3, &Fields::new().nested(1, &identifier));
+    Ok(response.map(
+        4,
+        kind::BINARY,
+        &[(FETCH_SIZE, frame(fetch_size.as_bytes()))],
+    ))
+}
+
+/// Selects the catalog and schema of a JDBC URL. JDBC sends `default` if the URL names none.
+async fn use_schema(
+    call: &Call<'_>,
+    session: &Session,
+    given: &BTreeMap<String, String>,
+) -> Result<(), Failure> {
+    let schema = given
+        .get("use:database")
+        .filter(|it| !["", "default"].contains(&it.as_str()));
+    let parts = given
+        .get("use:catalog")
+        .into_iter()
+        .chain(schema)
+        .flat_map(|it| it.split('.'));
+    let name: Vec<_> = parts.map(quoted).collect();
+    if !name.is_empty() {
+        let request = SubmitRequest::sql(format!("USE {}", name.join(".")));
+        until_succeeded(
+            call.service,
+            session.submit(call, request, &Value::Absent).await?.job(),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn close(call: &Call<'_>) -> Result<Fields, Failure> {
+    let session = Session::find(call.service, &call.caller, handle_of(call)?).await?;
+    call.service
+        .close_session(&session.caller, &session.id)
+        .await?;
+    if let Some(sessions) = &call.sender.sessions {
+        sessions.lock().remove(&session.handle);
+    }
+    Ok(Fields::new())
+}
+
+/// Answers a call that changes nothing in Libra.
+pub(crate) async fn check(call: &Call<'_>) -> Result<Fields, Failure> {
+    Session::of(call).await?;
+    Ok(Fields::new())
+}
+
+/// Name and version are Spark's, because ODBC drivers choose their dialect by them.
+pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
+    let session = Session::of(call).await?;
+    let value = match call.request.field(2).number().unwrap_or_default() {
+        13 | 17 => Fields::new().bytes(1, "Spark SQL"),
+        18 => {
+            let moves = || {
+                ServiceError::new(
+                    ErrorCode::SessionStarting,
+                    "the session moves to another Spark server",
+                )
+            };
+            Fields::new().bytes(
+                1,
+                session.record.incarnation.ok_or_else(moves)?.spark_version,
+            )
+        }
+        // The longest names of columns, schemas and tables.
+        30 | 32 | 35 => Fields::new().long(6, 128),
+        10_006 => Fields::new().bytes(1, KEYWORDS.replace(' ', ",")),
+        other => {
+            return Err(ServiceError::invalid(
+                "infoType",
+                other.to_string(),
+                "13, 17, 18, 30, 32, 35 or 10006",
+            )
+            .into());
+        }
+    };
+    Ok(Fields::new().nested(2, &value))
+}
+
+/// Closes the sessions of a binary connection that has ended, unless the client goes on with them elsewhere. Their
+/// queries are cancelled, but their writes may end.
+pub(crate) fn close_abandoned(service: &Service, sender: &Sender) {
+    for (handle, caller) in sender
+        .sessions
+        .iter()
+        .flat_map(|it| std::mem::take(&mut *it.lock()))
+    {
+        let (service, connection) = (service.clone(), sender.connection());
+        tokio::spawn(async move {
+            loop {
+                sleep(RECONNECT_TIME).await;
+                let caller = caller
+                    .clone()
+                    .with_leader_deadline(Instant::now() + LEADER_WAIT);
+                match close_unless_it_writes(&service, &caller, handle, &connection).await {
+                    Ok(false) => {}
+                    Ok(true) => return,
+                    Err(error) => {
+                        return tracing::debug!(%error, "the session of a client that left is not closed");
+                    }
+                }
+            }
+        });
+    }
+}
+
+/// Returns false if the session must be looked at again.
+async fn close_unless_it_writes(
+    service: &Service,
+    caller: &Caller,
+    handle: Uuid,
+    connection: &str,
+) -> Result<bool, ServiceError> {
+    service.catch_up(caller).await?;
+    let session = Session::find(service, caller, handle).await?;
+    if session.thrift.connection != connection {
+        return Ok(true);
+    }
+    let active = service.active_statements(caller, &session.id).await?;
+    for query in active.iter().filter(|it| it.record.only_reads) {
+        service.cancel(caller, query.job(), None).await?;
+    }
+    let has_writes = active.iter().any(|it| !it.record.only_reads);
+    if !has_writes {
+        service.close_session(caller, &session.id).await?;
+    }
+    Ok(!has_writes)
+}

@@ -1,0 +1,122 @@
+//! Use cases for Thrift clients. Their sessions and cursors are in the registry, so that every node can answer their calls.
+
+use libra_proto::registry::{Cursor, MoveCursor, SessionRecord, TouchSession, applied, command};
+use libra_proto::types::{SessionId, THRIFT_LEVEL};
+use libra_raft::registry::Registry;
+use uuid::Uuid;
+
+use crate::{
+    Caller, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot,
+    client_session_id,
+};
+
+/// A Thrift client does not ask again. So its call waits several times for a Spark application that is being launched.
+const MAX_OPEN_WAITS: usize = 6;
+
+impl Service {
+    /// Opens the session of a Thrift client. `handle` finds it later.
+    ///
+    /// # Errors
+    /// As [`Self::open_client_session`]. Also for a pool that the caller may not use, and during an upgrade.
+    pub async fn open_thrift_session(
+        &self,
+        caller: &Caller,
+        handle: Uuid,
+        new: NewClientSession,
+    ) -> Result<SessionRecord, ServiceError> {
+        self.catch_up(caller).await?;
+        if self.view(Registry::feature_level) < THRIFT_LEVEL {
+            let message = "the Thrift port opens sessions once all nodes run this version of Libra";
+            return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
+        }
+        if !self.has_pool(&new.pool) {
+            return Err(ServiceError::unknown_pool(&new.pool));
+        }
+        self.check_pool(caller, &new.pool)?;
+        let id = client_session_id(&caller.user, &handle.to_string());
+        let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
+        let mut opened = self.open_client_session(caller, &id, new.clone()).await;
+        for _ in 1..MAX_OPEN_WAITS {
+            if opened
+                .as_ref()
+                .is_err_and(|it| it.code == ErrorCode::SessionStarting)
+            {
+                opened = self
+                    .open_client_session(&self.with_new_deadline(caller), &id, new.clone())
+                    .await;
+            }
+        }
+        opened
+    }
+
+    /// Finds the session of a Thrift client. It may have ended.
+    ///
+    /// # Errors
+    /// When there is no such session, it belongs to somebody else, or there is no leader.
+    pub async fn thrift_session(
+        &self,
+        caller: &Caller,
+        handle: Uuid,
+    ) -> Result<SessionRecord, ServiceError> {
+        // The id of a client's session is a UUID followed by the user's name.
+        let prefix: SessionId = handle.to_string().parse().map_err(ServiceError::internal)?;
+        let find = |registry: &Registry| {
+            let sessions = registry.sessions_after(Some(&prefix));
+            let mut sessions = sessions.take_while(|it| it.session_id.starts_with(prefix.as_str()));
+            sessions
+                .find(|it| it.client.as_ref().is_some_and(|it| it.thrift.is_some()))
+                .cloned()
+        };
+        let mut found = self.view(find);
+        if found.as_ref().is_none_or(|it| it.incarnation.is_none()) {
+            self.catch_up(caller).await?;
+            found = self.view(find);
+        }
+        match found {
+            Some(session) if caller.owns(&session.user) => Ok(session),
+            Some(_) => Err(ServiceError::unknown_session(handle).hidden()),
+            None => Err(ServiceError::unknown_session(handle)),
+        }
+    }
+
+    /// Records the binary connection over which the client now uses its session; empty for HTTP.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn record_thrift_connection(
+        &self,
+        caller: &Caller,
+        session: &SessionRecord,
+        connection: &str,
+    ) -> Result<(), ServiceError> {
+        let touch = TouchSession {
+            session_id: session.session_id.clone(),
+            thrift_connection: Some(connection.to_owned()),
+        };
+        self.propose(caller, command::Kind::TouchSession(touch))
+            .await
+            .map(drop)
+    }
+
+    /// Sets the cursor of a statement. Returns false if another call has moved it since `statement` was read.
+    ///
+    /// # Errors
+    /// When the caller may not read the result, or there is no leader.
+    pub async fn move_cursor(
+        &self,
+        caller: &Caller,
+        statement: &StatementSnapshot,
+        next: Cursor,
+    ) -> Result<bool, ServiceError> {
+        caller.may_read_result(statement)?;
+        let command = MoveCursor {
+            job: statement.record.job,
+            expected: statement.record.cursor,
+            next: Some(next),
+        };
+        let applied = self
+            .propose(caller, command::Kind::MoveCursor(command))
+            .await?;
+        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+    }
+}
