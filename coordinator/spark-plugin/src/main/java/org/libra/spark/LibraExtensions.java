@@ -7,11 +7,11 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
-import org.libra.spark.metadata.JdbcMetadata;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
 import org.libra.spark.formats.IcebergCommits;
+import org.libra.spark.metadata.JdbcMetadata;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
@@ -83,7 +83,8 @@ final class LibraExtensions {
     ProfileCollector.startListening(context);
     extensions.injectParser(
         (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
-    extensions.injectParser((session, parser) -> JdbcMetadata.wrapParser(parser, (SparkSession) session));
+    extensions.injectParser(
+        (session, parser) -> JdbcMetadata.wrapParser(parser, (SparkSession) session));
     extensions.injectCheckRule(
         session ->
             plan -> {

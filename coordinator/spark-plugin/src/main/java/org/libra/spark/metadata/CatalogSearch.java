@@ -2,20 +2,17 @@ package org.libra.spark.metadata;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.commons.io.FilenameUtils;
 import org.apache.commons.io.IOCase;
 import org.apache.spark.sql.AnalysisException;
-import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.util.QuotingUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
@@ -74,7 +71,9 @@ final class CatalogSearch {
       return true;
     }
     String wildcards =
-        SPECIAL.matcher(pattern).replaceAll(it -> it.group(1) != null ? "$1" : it.group().equals("_") ? "?" : "*");
+        SPECIAL
+            .matcher(pattern)
+            .replaceAll(it -> it.group(1) != null ? "$1" : it.group().equals("_") ? "?" : "*");
     return FilenameUtils.wildcardMatch(name, wildcards, IOCase.INSENSITIVE);
   }
 
@@ -108,7 +107,9 @@ final class CatalogSearch {
       if (catalog.equals(SESSION_CATALOG)) {
         names.add(sessionCatalog.globalTempDatabase());
       }
-      names.stream().filter(it -> matches(listing.schema(), it)).forEach(it -> schemas.add(new Schema(catalog, it)));
+      names.stream()
+          .filter(it -> matches(listing.schema(), it))
+          .forEach(it -> schemas.add(new Schema(catalog, it)));
     }
     return schemas;
   }
@@ -120,18 +121,29 @@ final class CatalogSearch {
         addOfOtherCatalog(schema, found);
       } else if (schema.name().equals(sessionCatalog.globalTempDatabase())) {
         for (String name : matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
-          sessionCatalog.getRawGlobalTempView(name).foreach(it -> found.add(relation(schema, it.tableMeta())));
+          sessionCatalog
+              .getRawGlobalTempView(name)
+              .foreach(it -> found.add(relation(schema, it.tableMeta())));
         }
       } else {
         List<TableIdentifier> names =
-            shown("TABLES", schema).stream().map(it -> new TableIdentifier(it, Option.apply(schema.name()))).toList();
-        sessionCatalog.getTablesByName(CollectionConverters.asScala(names).toList()).foreach(it -> found.add(relation(schema, it)));
+            shown("TABLES", schema).stream()
+                .map(it -> new TableIdentifier(it, Option.apply(schema.name())))
+                .toList();
+        sessionCatalog
+            .getTablesByName(CollectionConverters.asScala(names).toList())
+            .foreach(it -> found.add(relation(schema, it)));
       }
     }
     for (String name : matching(sessionCatalog.getTempViewNames())) {
-      sessionCatalog.getRawTempView(name).foreach(it -> found.add(relation(new Schema(null, null), it.tableMeta())));
+      sessionCatalog
+          .getRawTempView(name)
+          .foreach(it -> found.add(relation(new Schema(null, null), it.tableMeta())));
     }
-    found.removeIf(it -> !listing.types().isEmpty() && listing.types().stream().noneMatch(it.type()::equalsIgnoreCase));
+    found.removeIf(
+        it ->
+            !listing.types().isEmpty()
+                && listing.types().stream().noneMatch(it.type()::equalsIgnoreCase));
     return found;
   }
 
@@ -141,7 +153,9 @@ final class CatalogSearch {
       return relation.columns();
     }
     return relation.isView()
-        ? session.table(relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name())).schema()
+        ? session
+            .table(relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name()))
+            .schema()
         : load(relation.schema(), relation.name()).columns();
   }
 
@@ -161,14 +175,23 @@ final class CatalogSearch {
   }
 
   private Relation load(Schema schema, String name) throws AnalysisException {
-    Table table = ((TableCatalog) plugin(schema.catalog())).loadTable(Identifier.of(new String[] {schema.name()}, name));
+    Table table =
+        ((TableCatalog) plugin(schema.catalog()))
+            .loadTable(Identifier.of(new String[] {schema.name()}, name));
     String comment = table.properties().getOrDefault(TableCatalog.PROP_COMMENT, "");
-    return new Relation(schema, name, false, comment, CatalogV2Util.v2ColumnsToStructType(table.columns()));
+    return new Relation(
+        schema, name, false, comment, CatalogV2Util.v2ColumnsToStructType(table.columns()));
   }
 
   private static Relation relation(Schema schema, CatalogTable table) {
-    boolean isView = table.viewText().isDefined() || table.tableType().equals(CatalogTableType.VIEW());
-    return new Relation(schema, table.identifier().table(), isView, table.comment().getOrElse(() -> ""), table.schema());
+    boolean isView =
+        table.viewText().isDefined() || table.tableType().equals(CatalogTableType.VIEW());
+    return new Relation(
+        schema,
+        table.identifier().table(),
+        isView,
+        table.comment().getOrElse(() -> ""),
+        table.schema());
   }
 
   private List<String> shown(String what, Schema schema) throws AnalysisException {
@@ -180,7 +203,9 @@ final class CatalogSearch {
   }
 
   private List<String> matching(scala.collection.Seq<String> names) {
-    return CollectionConverters.asJava(names).stream().filter(it -> matches(listing.name(), it)).toList();
+    return CollectionConverters.asJava(names).stream()
+        .filter(it -> matches(listing.name(), it))
+        .toList();
   }
 
   private CatalogPlugin plugin(String catalog) {

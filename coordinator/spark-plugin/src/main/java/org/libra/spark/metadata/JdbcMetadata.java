@@ -2,7 +2,6 @@ package org.libra.spark.metadata;
 
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
@@ -40,12 +39,28 @@ public final class JdbcMetadata {
           "catalogs", "TABLE_CAT",
           "schemas", "TABLE_SCHEM TABLE_CATALOG",
           "table-types", "TABLE_TYPE",
-          "tables", "TABLE_CAT TABLE_SCHEM TABLE_NAME TABLE_TYPE REMARKS TYPE_CAT TYPE_SCHEM TYPE_NAME SELF_REFERENCING_COL_NAME REF_GENERATION",
-          "columns", "TABLE_CAT TABLE_SCHEM TABLE_NAME COLUMN_NAME DATA_TYPE:int TYPE_NAME COLUMN_SIZE:int BUFFER_LENGTH:tinyint DECIMAL_DIGITS:int NUM_PREC_RADIX:int NULLABLE:int REMARKS COLUMN_DEF SQL_DATA_TYPE:int SQL_DATETIME_SUB:int CHAR_OCTET_LENGTH:int ORDINAL_POSITION:int IS_NULLABLE SCOPE_CATALOG SCOPE_SCHEMA SCOPE_TABLE SOURCE_DATA_TYPE:smallint IS_AUTO_INCREMENT",
-          "functions", "FUNCTION_CAT FUNCTION_SCHEM FUNCTION_NAME REMARKS FUNCTION_TYPE:int SPECIFIC_NAME",
-          "types", "TYPE_NAME DATA_TYPE:int PRECISION:int LITERAL_PREFIX LITERAL_SUFFIX CREATE_PARAMS NULLABLE:smallint CASE_SENSITIVE:boolean SEARCHABLE:smallint UNSIGNED_ATTRIBUTE:boolean FIXED_PREC_SCALE:boolean AUTO_INCREMENT:boolean LOCAL_TYPE_NAME MINIMUM_SCALE:smallint MAXIMUM_SCALE:smallint SQL_DATA_TYPE:int SQL_DATETIME_SUB:int NUM_PREC_RADIX:int",
+          "tables",
+              "TABLE_CAT TABLE_SCHEM TABLE_NAME TABLE_TYPE REMARKS TYPE_CAT TYPE_SCHEM TYPE_NAME"
+                  + " SELF_REFERENCING_COL_NAME REF_GENERATION",
+          "columns",
+              "TABLE_CAT TABLE_SCHEM TABLE_NAME COLUMN_NAME DATA_TYPE:int TYPE_NAME COLUMN_SIZE:int"
+                  + " BUFFER_LENGTH:tinyint DECIMAL_DIGITS:int NUM_PREC_RADIX:int NULLABLE:int"
+                  + " REMARKS COLUMN_DEF SQL_DATA_TYPE:int SQL_DATETIME_SUB:int"
+                  + " CHAR_OCTET_LENGTH:int ORDINAL_POSITION:int IS_NULLABLE SCOPE_CATALOG"
+                  + " SCOPE_SCHEMA SCOPE_TABLE SOURCE_DATA_TYPE:smallint IS_AUTO_INCREMENT",
+          "functions",
+              "FUNCTION_CAT FUNCTION_SCHEM FUNCTION_NAME REMARKS FUNCTION_TYPE:int SPECIFIC_NAME",
+          "types",
+              "TYPE_NAME DATA_TYPE:int PRECISION:int LITERAL_PREFIX LITERAL_SUFFIX CREATE_PARAMS"
+                  + " NULLABLE:smallint CASE_SENSITIVE:boolean SEARCHABLE:smallint"
+                  + " UNSIGNED_ATTRIBUTE:boolean FIXED_PREC_SCALE:boolean AUTO_INCREMENT:boolean"
+                  + " LOCAL_TYPE_NAME MINIMUM_SCALE:smallint MAXIMUM_SCALE:smallint"
+                  + " SQL_DATA_TYPE:int SQL_DATETIME_SUB:int NUM_PREC_RADIX:int",
           "primary-keys", "TABLE_CAT TABLE_SCHEM TABLE_NAME COLUMN_NAME KEQ_SEQ:int PK_NAME",
-          "foreign-keys", "PKTABLE_CAT PKTABLE_SCHEM PKTABLE_NAME PKCOLUMN_NAME FKTABLE_CAT FKTABLE_SCHEM FKTABLE_NAME FKCOLUMN_NAME KEQ_SEQ:int UPDATE_RULE:int DELETE_RULE:int FK_NAME PK_NAME DEFERRABILITY:int");
+          "foreign-keys",
+              "PKTABLE_CAT PKTABLE_SCHEM PKTABLE_NAME PKCOLUMN_NAME FKTABLE_CAT FKTABLE_SCHEM"
+                  + " FKTABLE_NAME FKCOLUMN_NAME KEQ_SEQ:int UPDATE_RULE:int DELETE_RULE:int"
+                  + " FK_NAME PK_NAME DEFERRABILITY:int");
 
   private final SparkSession session;
   private final Listing listing;
@@ -64,12 +79,15 @@ public final class JdbcMetadata {
     return OwnStatements.addTo(
         parser,
         Pattern.compile(START),
-        text -> new JdbcMetadata(session, Json.read(text.substring(START.length()), Listing.class)).plan());
+        text ->
+            new JdbcMetadata(session, Json.read(text.substring(START.length()), Listing.class))
+                .plan());
   }
 
   private LogicalPlan plan() throws AnalysisException {
     if (!COLUMNS.containsKey(listing.what())) {
-      throw new IllegalArgumentException("what is " + listing.what() + "; allowed: " + COLUMNS.keySet());
+      throw new IllegalArgumentException(
+          "what is " + listing.what() + "; allowed: " + COLUMNS.keySet());
     }
     for (String column : COLUMNS.get(listing.what()).split(" ")) {
       String[] parts = (column + ":string").split(":");
@@ -80,7 +98,17 @@ public final class JdbcMetadata {
       case "schemas" -> search.schemas().forEach(it -> add(it.name(), it.catalog()));
       case "table-types" -> List.of("TABLE", "VIEW").forEach(this::add);
       case "types" -> JdbcTypes.all().forEach(this::add);
-      case "tables" -> search.relations().forEach(it -> add(it.schema().catalog(), it.schema().name(), it.name(), it.type(), it.comment()));
+      case "tables" ->
+          search
+              .relations()
+              .forEach(
+                  it ->
+                      add(
+                          it.schema().catalog(),
+                          it.schema().name(),
+                          it.name(),
+                          it.type(),
+                          it.comment()));
       case "columns" -> addColumns();
       case "functions" -> addFunctions();
       default -> {} // Spark enforces no keys.
@@ -100,7 +128,30 @@ public final class JdbcMetadata {
         position++;
         DataType type = column.dataType();
         if (CatalogSearch.matches(listing.column(), column.name())) {
-          add(table.schema().catalog(), table.schema().name(), table.name(), column.name(), JdbcTypes.code(type), type.sql(), JdbcTypes.size(type), null, JdbcTypes.digits(type), type instanceof NumericType ? 10 : null, column.nullable() ? 1 : 0, column.getComment().getOrElse(() -> ""), null, null, null, null, position, column.nullable() ? "YES" : "NO", null, null, null, null, "NO");
+          add(
+              table.schema().catalog(),
+              table.schema().name(),
+              table.name(),
+              column.name(),
+              JdbcTypes.code(type),
+              type.sql(),
+              JdbcTypes.size(type),
+              null,
+              JdbcTypes.digits(type),
+              type instanceof NumericType ? 10 : null,
+              column.nullable() ? 1 : 0,
+              column.getComment().getOrElse(() -> ""),
+              null,
+              null,
+              null,
+              null,
+              position,
+              column.nullable() ? "YES" : "NO",
+              null,
+              null,
+              null,
+              null,
+              "NO");
         }
       }
     }
@@ -110,10 +161,13 @@ public final class JdbcMetadata {
   private void addFunctions() throws AnalysisException {
     boolean isFirst = true;
     for (Schema schema : search.schemas()) {
-      if (!schema.catalog().equals(CatalogSearch.SESSION_CATALOG) || !session.sessionState().catalog().databaseExists(schema.name())) {
+      if (!schema.catalog().equals(CatalogSearch.SESSION_CATALOG)
+          || !session.sessionState().catalog().databaseExists(schema.name())) {
         continue;
       }
-      for (Tuple2<FunctionIdentifier, String> function : CollectionConverters.asJava(session.sessionState().catalog().listFunctions(schema.name()))) {
+      for (Tuple2<FunctionIdentifier, String> function :
+          CollectionConverters.asJava(
+              session.sessionState().catalog().listFunctions(schema.name()))) {
         String name = function._1().funcName();
         if (!CatalogSearch.matches(listing.name(), name)) {
           continue;
@@ -122,7 +176,8 @@ public final class JdbcMetadata {
           // Its definition would need a right.
           add(schema.catalog(), schema.name(), name, "", 0, name);
         } else if (isFirst) {
-          ExpressionInfo info = session.sessionState().catalog().lookupFunctionInfo(new FunctionIdentifier(name));
+          ExpressionInfo info =
+              session.sessionState().catalog().lookupFunctionInfo(new FunctionIdentifier(name));
           String remarks = "Usage: " + info.getUsage() + "\nExtended Usage:" + info.getExtended();
           add(schema.catalog(), schema.name(), name, remarks, 0, info.getClassName());
         }

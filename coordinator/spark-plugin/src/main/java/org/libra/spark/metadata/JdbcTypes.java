@@ -1,27 +1,11 @@
 package org.libra.spark.metadata;
 
 import java.sql.Types;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
-import org.apache.spark.sql.Row;
-import org.apache.spark.sql.RowFactory;
-import org.apache.spark.sql.types.ArrayType;
-import org.apache.spark.sql.types.BinaryType;
-import org.apache.spark.sql.types.BooleanType;
 import org.apache.spark.sql.types.CharType;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.DecimalType;
-import org.apache.spark.sql.types.DoubleType;
-import org.apache.spark.sql.types.FloatType;
-import org.apache.spark.sql.types.IntegerType;
-import org.apache.spark.sql.types.MapType;
-import org.apache.spark.sql.types.StringType;
-import org.apache.spark.sql.types.StructType;
-import org.apache.spark.sql.types.VarcharType;
-import org.apache.spark.sql.types.VariantType;
-import org.apache.spark.sql.types.UserDefinedType;
 
 /** Describes Spark's types for JDBC, with the numbers that Spark's Thrift Server gives. */
 final class JdbcTypes {
@@ -51,7 +35,8 @@ final class JdbcTypes {
           new Type("INTERVAL_YEAR_MONTH", Types.OTHER, null),
           new Type("INTERVAL_DAY_TIME", Types.OTHER, null));
 
-  private static final Map<String, Integer> DIGITS = Map.of("BOOLEAN", 0, "INT", 0, "FLOAT", 7, "DOUBLE", 15, "TIMESTAMP", 6);
+  private static final Map<String, Integer> DIGITS =
+      Map.of("BOOLEAN", 0, "INT", 0, "FLOAT", 7, "DOUBLE", 15, "TIMESTAMP", 6);
 
   private JdbcTypes() {}
 
@@ -64,16 +49,39 @@ final class JdbcTypes {
     boolean isNumber = type.precision() != null;
     short searchable = (short) (type.code() >= Types.JAVA_OBJECT ? 0 : 3);
     return new Object[] {
-      type.name(), type.code(), type.precision(), null, null, null, (short) 1, type.name().equals("STRING"), searchable, !isNumber, false, false, null, (short) 0, (short) 0, null, null, isNumber ? 10 : null
+      type.name(),
+      type.code(),
+      type.precision(),
+      null,
+      null,
+      null,
+      (short) 1,
+      type.name().equals("STRING"),
+      searchable,
+      !isNumber,
+      false,
+      false,
+      null,
+      (short) 0,
+      (short) 0,
+      null,
+      null,
+      isNumber ? 10 : null
     };
   }
 
   static int code(DataType type) {
-    return ALL.stream().filter(it -> it.name().equals(firstWord(type))).map(Type::code).findAny().orElse(Types.OTHER);
+    return ALL.stream()
+        .filter(it -> it.name().equals(firstWord(type)))
+        .map(Type::code)
+        .findAny()
+        .orElse(Types.OTHER);
   }
 
   static Integer digits(DataType type) {
-    return type instanceof DecimalType decimal ? Integer.valueOf(decimal.scale()) : DIGITS.get(firstWord(type));
+    return type instanceof DecimalType decimal
+        ? Integer.valueOf(decimal.scale())
+        : DIGITS.get(firstWord(type));
   }
 
   /** Returns the size of a value in bytes or characters; null if the size varies. */

@@ -10,17 +10,14 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
-import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.common.OwnStatements;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -76,7 +73,8 @@ public final class GrantStatements {
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
-    return OwnStatements.addTo(parser, FIRST_WORD, text -> new GrantStatements(text, session).parse());
+    return OwnStatements.addTo(
+        parser, FIRST_WORD, text -> new GrantStatements(text, session).parse());
   }
 
   private LogicalPlan parse() {

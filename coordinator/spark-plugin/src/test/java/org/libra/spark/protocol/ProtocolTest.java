@@ -52,7 +52,7 @@ class ProtocolTest {
           entry("reuse-request", ReuseMessages.Request.class),
           entry("reuse-report", ReuseMessages.Report.class),
           entry("listing", Listing.class),
-entry("state", PoolsAndRightsUpdate.class));
+          entry("state", PoolsAndRightsUpdate.class));
 
   private static ObjectNode example(String name) throws IOException {
     return (ObjectNode) TREES.readTree(EXAMPLES.resolve(name + ".json").toFile());
