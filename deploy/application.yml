@@ -130,7 +130,7 @@ libra:
     # Names for a node on loopback addresses that asks for no credential, beside `localhost`: [libra.example].
     hosts: []
   security:
-    # [token, jwt, certificate] or some of them; none = all is open; default: [token], loopback: none.
+    # [token, jwt, ldap, certificate] or some of them; none = all is open; default: [token], loopback: none.
     # authentication:
     jwt:
       # Issuer of JSON Web Tokens: their claim `iss`.
@@ -143,6 +143,25 @@ libra:
       user-claim: sub
       # The claim with the user's groups: a list, or words; dots lead into claims: realm_access.roles.
       groups-claim: groups
+    ldap:
+      # The directory that checks passwords: ldaps://host or ldaps://host:port.
+      # url:
+      # CAs of the directory's certificate (PEM file); default: those of the system.
+      # ca:
+      # Allows ldap:// to another machine: passwords can then be read on the network.
+      allow-unencrypted: false
+      # The account that searches for users and groups; unset = anonymous.
+      # bind-dn:
+      # Password of that account, better as LIBRA_SECURITY_LDAP_BIND_PASSWORD.
+      # bind-password:
+      # Users are below this entry: ou=people,dc=example.
+      # user-base:
+      # Finds the entry of a user; {user} is the name in lower case.
+      user-filter: (uid={user})
+      # Groups are below this entry, and their `cn` is their name; unset = no groups.
+      # group-base:
+      # Finds the groups of a user; {dn} is the user's entry.
+      group-filter: (|(member={dn})(uniqueMember={dn})(memberUid={user}))
     login:
       # Client of `jwt.issuer` that people log in with in a browser; unset = only by token or certificate.
       # client-id:

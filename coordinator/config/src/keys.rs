@@ -95,6 +95,16 @@ fn text(value: &str) -> Result<String, Allowed> {
         .ok_or_else(|| "a text in one line".to_owned())
 }
 
+fn ldap_filter(value: &str) -> Result<String, Allowed> {
+    let filter = text(value)?;
+    let count = |part| filter.matches(part).count();
+    let is_closed = filter.starts_with('(') && filter.ends_with(')') && count("(") == count(")");
+    let fits = is_closed && count("{user}") + count("{dn}") > 0;
+    fits.then_some(filter).ok_or_else(|| {
+        "a filter in parentheses that names the user, such as (uid={user})".to_owned()
+    })
+}
+
 fn node_id(value: &str) -> Result<NodeId, Allowed> {
     whole(value, 1, u64::from(MAX_COUNT)).map(NodeId)
 }
@@ -514,11 +524,12 @@ static OTHER_KEYS: &[Key] = &[
     Key {
         path: "libra.security.authentication",
         default: None,
-        doc: "[token, jwt, certificate] or some of them; none = all is open; default: [token], loopback: none",
+        doc: "[token, jwt, ldap, certificate] or some of them; none = all is open; default: [token], loopback: none",
         bind: Bind::List(|c, items| {
             let words = [
                 ("token", Some(Authentication::Token)),
                 ("jwt", Some(Authentication::Jwt)),
+                ("ldap", Some(Authentication::Ldap)),
                 ("certificate", Some(Authentication::Certificate)),
                 ("none", None),
             ];
@@ -557,6 +568,59 @@ static OTHER_KEYS: &[Key] = &[
         "groups",
         "The claim with the user's groups: a list, or words; dots lead into claims: realm_access.roles",
         |c, v| put(&mut c.security.jwt.groups_claim, text(v)),
+    ),
+    unset(
+        "libra.security.ldap.url",
+        "The directory that checks passwords: ldaps://host or ldaps://host:port",
+        |c, v| put(&mut c.security.ldap.url, text(v)),
+    ),
+    unset(
+        "libra.security.ldap.ca",
+        "CAs of the directory's certificate (PEM file); default: those of the system",
+        |c, v| put(&mut c.security.ldap.ca, path(v).map(Some)),
+    ),
+    one(
+        "libra.security.ldap.allow-unencrypted",
+        "false",
+        "Allows ldap:// to another machine: passwords can then be read on the network",
+        |c, v| put(&mut c.security.ldap.allow_unencrypted, flag(v)),
+    ),
+    unset(
+        "libra.security.ldap.bind-dn",
+        "The account that searches for users and groups; unset = anonymous",
+        |c, v| put(&mut c.security.ldap.bind_dn, text(v)),
+    ),
+    unset(
+        "libra.security.ldap.bind-password",
+        "Password of that account, better as LIBRA_SECURITY_LDAP_BIND_PASSWORD",
+        |c, v| {
+            put(
+                &mut c.security.ldap.bind_password,
+                Ok((!v.is_empty()).then(|| Secret::new(v))),
+            )
+        },
+    ),
+    unset(
+        "libra.security.ldap.user-base",
+        "Users are below this entry: ou=people,dc=example",
+        |c, v| put(&mut c.security.ldap.user_base, text(v)),
+    ),
+    one(
+        "libra.security.ldap.user-filter",
+        "(uid={user})",
+        "Finds the entry of a user; {user} is the name in lower case",
+        |c, v| put(&mut c.security.ldap.user_filter, ldap_filter(v)),
+    ),
+    unset(
+        "libra.security.ldap.group-base",
+        "Groups are below this entry, and their `cn` is their name; unset = no groups",
+        |c, v| put(&mut c.security.ldap.group_base, text(v)),
+    ),
+    one(
+        "libra.security.ldap.group-filter",
+        "(|(member={dn})(uniqueMember={dn})(memberUid={user}))",
+        "Finds the groups of a user; {dn} is the user's entry",
+        |c, v| put(&mut c.security.ldap.group_filter, ldap_filter(v)),
     ),
     unset(
         "libra.security.login.client-id",

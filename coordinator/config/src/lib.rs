@@ -48,6 +48,6 @@ pub use pools::default_pools;
 pub use ports::{PORTS, Port, PortRow};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
-    Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Limits, Log,
+    Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Ldap, Limits, Log,
     LogFormat, Login, Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
 };

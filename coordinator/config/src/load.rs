@@ -256,6 +256,7 @@ fn finish(binder: &mut Binder, base: &Path) {
     }
     let files = [
         &mut config.audit.file,
+        &mut config.security.ldap.ca,
         &mut config.spark.allocation_file,
         &mut tls.certificate,
         &mut tls.key,

@@ -229,6 +229,8 @@ pub struct Security {
     pub expired_grace: Duration,
     /// The identity provider, for [`Authentication::Jwt`].
     pub jwt: Jwt,
+    /// The directory, for [`Authentication::Ldap`].
+    pub ldap: Ldap,
     /// Browser login at the identity provider.
     pub login: Login,
     /// A token that works as an administrator's token, but only until Libra has issued a token to an administrator.
@@ -299,6 +301,8 @@ pub enum Authentication {
     Token,
     /// A JSON Web Token of an identity provider.
     Jwt,
+    /// A name and a password that an LDAP directory checks.
+    Ldap,
     /// A client certificate that [`Tls::client_ca`] has signed.
     Certificate,
 }
@@ -312,6 +316,23 @@ pub struct Jwt {
     pub keys: String,
     pub user_claim: String,
     pub groups_claim: String,
+}
+
+/// The LDAP directory that checks passwords and knows groups.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Ldap {
+    pub url: String,
+    /// CAs of the directory's certificate. `None` = those of the system.
+    pub ca: Option<PathBuf>,
+    pub allow_unencrypted: bool,
+    /// The account that searches. Empty = anonymous.
+    pub bind_dn: String,
+    pub bind_password: Option<Secret>,
+    pub user_base: String,
+    pub user_filter: String,
+    /// Empty = users have no groups.
+    pub group_base: String,
+    pub group_filter: String,
 }
 
 /// Settings for the browser login, in which Libra is a client of the identity provider.

@@ -26,6 +26,8 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         remotes(config),
         origins(config),
         jwt(config),
+        ldap(config),
+        ldap_url(config),
         login(config),
         tls(config),
         allocation_file(config),
@@ -222,6 +224,76 @@ fn jwt(config: &Config) -> Option<Contradiction> {
         &["libra.security.authentication", "libra.security.jwt"],
         "`jwt` needs more; allowed: with `issuer` and `audience` below libra.security.jwt",
     )
+}
+
+fn ldap(config: &Config) -> Option<Contradiction> {
+    let ldap = &config.security.ldap;
+    let methods = config.security.authentication.as_ref()?;
+    methods.contains(&Authentication::Ldap).then_some(())?;
+    if ldap.url.is_empty() || ldap.user_base.is_empty() {
+        return contradiction(
+            &["libra.security.authentication", "libra.security.ldap"],
+            "`ldap` needs more; allowed: with `url` and `user-base` below libra.security.ldap",
+        );
+    }
+    if !methods.contains(&Authentication::Token) {
+        return contradiction(
+            &["libra.security.authentication"],
+            "a login in the console makes a token; allowed: `ldap` together with `token`",
+        );
+    }
+    if ldap.bind_dn.is_empty() != ldap.bind_password.is_none() {
+        return contradiction(
+            &[
+                "libra.security.ldap.bind-dn",
+                "libra.security.ldap.bind-password",
+            ],
+            "one of the two is missing; allowed: both or none",
+        );
+    }
+    let count = |part| ldap.user_filter.matches(part).count();
+    (count("{user}") != 1 || count("*{user}") + count("{user}*") > 0).then_some(())?;
+    contradiction(
+        &["libra.security.ldap.user-filter"],
+        "each person must have one name; allowed: {user} exactly once, without `*` beside it",
+    )
+}
+
+fn ldap_url(config: &Config) -> Option<Contradiction> {
+    const URL: &str = "libra.security.ldap.url";
+    const CA: &str = "libra.security.ldap.ca";
+    let ldap = Some(&config.security.ldap).filter(|ldap| !ldap.url.is_empty())?;
+    let (scheme, host) = ldap
+        .url
+        .trim_end_matches('/')
+        .split_once("://")
+        .unwrap_or_default();
+    // The port is optional, and plays no part here.
+    let address = host
+        .parse::<Address>()
+        .or_else(|_| format!("{host}:1").parse());
+    match (scheme, address) {
+        ("ldaps", Ok(_)) => {
+            let file = ldap.ca.as_ref().filter(|file| !file.is_file())?.display();
+            contradiction(
+                &[CA],
+                format!("`{file}` is not a file; allowed: a PEM file"),
+            )
+        }
+        ("ldap", Ok(_)) if ldap.ca.is_some() => contradiction(
+            &[CA, URL],
+            "has no effect without TLS; allowed: with ldaps://",
+        ),
+        ("ldap", Ok(address)) if address.is_loopback() || ldap.allow_unencrypted => None,
+        ("ldap", Ok(_)) => contradiction(
+            &[URL],
+            "passwords could be read on the network; allowed: ldaps://, or libra.security.ldap.allow-unencrypted: true",
+        ),
+        _ => contradiction(
+            &[URL],
+            "is not the URL of a directory; allowed: ldaps://host or ldaps://host:port",
+        ),
+    }
 }
 
 fn login(config: &Config) -> Option<Contradiction> {

@@ -41,7 +41,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use audit::refusals::Refusals;
 pub use auth::authentication::Credentials;
-pub use auth::authentication::bearer_token;
+pub use auth::authentication::{bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;
 pub use auth::jwt::Claims;
 pub use auth::rights::{GrantFilter, GrantOutcome, ListedGrant, parse_grant};
@@ -137,6 +137,7 @@ struct Inner {
     options: ServiceOptions,
     settings: EffectiveConfig,
     provider: auth::jwt::Provider,
+    passwords: auth::passwords::Passwords,
     waiters: Waiters,
     shares: Shares,
     /// Limits the number of concurrent queries for names of tables and columns.
@@ -216,6 +217,7 @@ impl BackgroundService {
             live,
             probes,
             provider: auth::jwt::Provider::new(options.config.security.jwt.clone()),
+            passwords: auth::passwords::Passwords::new(options.config.security.ldap.clone()),
             options,
             settings,
             waiters,

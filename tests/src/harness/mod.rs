@@ -10,7 +10,7 @@
 //! - [`Cluster`] is a cluster of coordinators. [`Links`] controls the network between them.
 //! - [`pyspark()`] runs Spark's own client. [`Api`] calls one coordinator. [`Certificates`] are for
 //!   coordinators with TLS.
-//! - [`IdentityProvider`] is an OpenID Connect provider.
+//! - [`IdentityProvider`] is an OpenID Connect provider. [`Directory`] is an LDAP server.
 //!
 //! **Invariant:** the harness uses public interfaces of Libra only. Every wait has a deadline, and
 //! no process outlives its test, even if the test is killed.
@@ -18,6 +18,7 @@
 mod api;
 mod cluster;
 mod command;
+mod directory;
 mod disk;
 mod lake;
 mod libra;
@@ -45,6 +46,7 @@ pub use api::{
 };
 pub use cluster::{Cluster, ClusterBuilder, Profile};
 pub use command::{CommandOutput, create_token, libra, libra_on_terminal};
+pub use directory::Directory;
 pub use disk::bytes_below;
 pub use lake::{Lake, ObjectStore};
 pub use libra::{Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary};

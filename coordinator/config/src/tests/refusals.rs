@@ -241,6 +241,35 @@ const FILES: &[(&str, &[&str])] = &[
         &["libra.security.jwt", "`issuer` and `audience`"],
     ),
     (
+        "libra.security.authentication: [token, ldap]",
+        &["`url` and `user-base`"],
+    ),
+    (
+        "libra.security: {authentication: [ldap], ldap: {url: 'ldaps://a', user-base: b}}",
+        &["together with `token`"],
+    ),
+    (
+        "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, bind-dn: c}}",
+        &["both or none"],
+    ),
+    (
+        "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, user-filter: '(uid={user}*)'}}",
+        &["one name"],
+    ),
+    (
+        "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, ca: no.pem}}",
+        &["is not a file"],
+    ),
+    (
+        "libra.security.ldap.url: ldap://a.example",
+        &["allow-unencrypted"],
+    ),
+    ("libra.security.ldap.url: a.example", &["ldaps://host"]),
+    (
+        "libra.security.ldap.group-filter: (cn=a)",
+        &["names the user"],
+    ),
+    (
         "libra.security.login.client-id: libra",
         &["libra.security.jwt.issuer", "a login needs an issuer"],
     ),
@@ -426,6 +455,7 @@ fn no_message_shows_a_secret() {
         "libra.boostraptoken: hunter2",
         "libra.security.login.clientsecrt: hunter2",
         "libra.security.login.client-secret: [hunter2]",
+        "libra.security.ldap.bind-password: [hunter2]",
         "spark.hadoop.fs.s3a.secrt.key: hunter2",
         "spark.config: {spark.my.password: [hunter2]}",
         "spark.remote: 'http://h:1/;token=hunter2'",

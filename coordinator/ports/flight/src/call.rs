@@ -4,15 +4,15 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Front, POOL, SESSION, USER, bearer_of_password, claimed_user, name_and_password,
-    parse_header, statement_tags, wants_reuse,
+    Access, Front, POOL, SESSION, USER, claimed_user, name_and_password, parse_header,
+    statement_tags, wants_reuse,
 };
 use libra_proto::registry::SessionState;
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::SessionId;
 use libra_service::{
-    Caller, Credentials, ErrorCode, NewClientSession, PoolName, Service, ServiceError,
-    client_session_id,
+    Caller, Credentials, NewClientSession, PoolName, Service, ServiceError, client_session_id,
+    password_as_token,
 };
 use tokio::time::Instant;
 use tonic::{Request, Status};
@@ -108,10 +108,8 @@ impl Flight {
         let peer = peer.cloned().unwrap_or_default();
         let authorization = request.headers.get(header::AUTHORIZATION);
         let authorization = authorization.map(HeaderValue::as_bytes);
-        // Drivers that support only user names and passwords send the token as the password.
-        let password = bearer_of_password(authorization);
         let credentials = Credentials {
-            authorization: password.as_ref().map(String::as_bytes).or(authorization),
+            authorization,
             certificate: peer.user(),
         };
         let path = request.uri.path();
@@ -121,13 +119,6 @@ impl Flight {
         } else {
             access.caller()
         };
-        let caller = caller.map_err(|error| match error.code {
-            ErrorCode::Unauthenticated if password.is_some() => {
-                let message = "Libra knows no passwords: send a token as the password";
-                ServiceError::new(error.code, message)
-            }
-            _ => error,
-        });
         let call = caller.and_then(|caller| self.call(request, &peer, &access, caller));
         call.map_err(|error| access.driver_status(error.into()))
     }
@@ -197,7 +188,13 @@ impl Flight {
     pub(super) fn credential(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let authorization = headers.get(header::AUTHORIZATION)?;
         let token = if self.service.requires_authentication() {
-            name_and_password(authorization.as_bytes()).map(|(_, password)| password)
+            name_and_password(authorization.as_bytes()).map(|(name, password)| {
+                if self.service.accepts_passwords() {
+                    password_as_token(&name, &password)
+                } else {
+                    password
+                }
+            })
         } else {
             // JDBC drivers store only bearer tokens. So they get back their encoded user name and password as a bearer
             // token.

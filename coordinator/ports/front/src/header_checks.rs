@@ -4,6 +4,7 @@ use std::task::{Context, Poll};
 
 use futures::future::{Either, Ready, ready};
 use http::{HeaderMap, header};
+use libra_service::bearer_token;
 use tonic::Status;
 use tower::{Layer, Service};
 
@@ -31,8 +32,9 @@ impl HeaderChecks {
                 "the headers have {bytes} bytes, at most {max} are allowed (libra.limits.header-bytes)"
             )));
         }
-        // A browser adds the user's certificate to requests of any web page, but never a token.
-        if headers.contains_key(header::ORIGIN) && !headers.contains_key(header::AUTHORIZATION) {
+        // A browser adds the user's certificate or password to requests of any web page, but never a token.
+        let token = || bearer_token(headers.get(header::AUTHORIZATION)?.as_bytes());
+        if headers.contains_key(header::ORIGIN) && token().is_none() {
             return Err(Status::permission_denied(
                 "pages of browsers cannot call this port",
             ));

@@ -1,10 +1,8 @@
 //! Libra's request headers for Spark Connect, Flight SQL and Livy's API. Users of Spark Connect set these headers as
-//! URL parameters. This module also reads user names and passwords from the header `Authorization`.
+//! URL parameters.
 
 use std::str::FromStr;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD_NO_PAD;
 use http::HeaderMap;
 use libra_proto::types::{InvalidId, UserName};
 use libra_service::ServiceError;
@@ -69,42 +67,4 @@ pub fn claimed_user(name: &str) -> UserName {
     let name: String = name.chars().take(128).collect();
     let name = name.replace(|c| !allowed(c), "_");
     name.parse().unwrap_or_else(|_| UserName::anonymous())
-}
-
-/// The user name and the password in a header `Authorization`, whatever its scheme.
-pub fn name_and_password(authorization: &[u8]) -> Option<(String, String)> {
-    let (_, encoded) = std::str::from_utf8(authorization).ok()?.split_once(' ')?;
-    // Go clients omit the padding.
-    let encoded = encoded.trim().trim_end_matches('=');
-    let decoded = String::from_utf8(BASE64_STANDARD_NO_PAD.decode(encoded).ok()?).ok()?;
-    let (name, password) = decoded.split_once(':')?;
-    Some((name.to_owned(), password.to_owned()))
-}
-
-/// Converts a header `Authorization: Basic` to `Bearer <password>`. Clients that support only user names and passwords
-/// send their token as the password.
-pub fn bearer_of_password(authorization: Option<&[u8]>) -> Option<String> {
-    let is_basic = |it: &&[u8]| {
-        let scheme = it.get(..6);
-        scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
-    };
-    let (_, password) = authorization.filter(is_basic).and_then(name_and_password)?;
-    Some(format!("Bearer {password}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_password_may_have_colons() {
-        for encoded in ["Basic YW5uOmE6Yg==", "Basic YW5uOmE6Yg"] {
-            let found = name_and_password(encoded.as_bytes());
-            assert_eq!(found, Some(("ann".to_owned(), "a:b".to_owned())));
-            let token = bearer_of_password(Some(encoded.as_bytes()));
-            assert_eq!(token.as_deref(), Some("Bearer a:b"));
-        }
-        assert_eq!(name_and_password(b"Bearer libra_1"), None);
-        assert_eq!(bearer_of_password(Some(b"Bearer YW5uOmE6Yg==")), None);
-    }
 }

@@ -11,7 +11,7 @@
 //! - `header_checks`: size limit for the headers of gRPC calls. `pages`: protection against pages of other web sites.
 //! - `http_server`, `grpc_server`: the servers of the ports. They are not generic, so the compiler builds each of them
 //!   only once, here. `port_server`: starts and stops a server.
-//! - `headers`: Libra's request headers, user names and passwords. `bodies`: limits for bodies of gRPC calls.
+//! - `headers`: Libra's request headers and user names. `bodies`: limits for bodies of gRPC calls.
 //!
 //! **Invariant:** this crate depends on no port.
 
@@ -33,11 +33,9 @@ use prometheus::{IntCounterVec, Opts, Registry};
 pub use access::Access;
 pub use bodies::{counted, until_sent};
 pub use grpc_server::serve_grpc;
-pub use headers::{
-    POOL, SESSION, USER, bearer_of_password, claimed_user, name_and_password, parse_header,
-    statement_tags, wants_reuse,
-};
+pub use headers::{POOL, SESSION, USER, claimed_user, parse_header, statement_tags, wants_reuse};
 pub use http_server::{HttpServerOptions, serve_http};
+pub use libra_service::name_and_password;
 pub use port_server::PortServer;
 pub use status::Failure;
 
@@ -76,7 +74,7 @@ impl Front {
         peer: &Peer,
         credentials: Credentials<'_>,
     ) -> Access {
-        let sender = self.service.identify(credentials).await;
+        let sender = self.service.identify(credentials, peer.address).await;
         let sender = sender.and_then(|identity| {
             let holder = || self.service.holder(identity.as_ref());
             peer.count_connection(|| holder().hold(Limit::Connections, 1))?;

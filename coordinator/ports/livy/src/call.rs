@@ -11,11 +11,13 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Front, POOL, USER, bearer_of_password, claimed_user, name_and_password, parse_header,
-    statement_tags, wants_reuse,
+    Access, Front, POOL, USER, claimed_user, name_and_password, parse_header, statement_tags,
+    wants_reuse,
 };
 use libra_proto::types::{JobId, UserName};
-use libra_service::{Caller, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError};
+use libra_service::{
+    Caller, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError, bearer_token,
+};
 use tokio::time::{Instant, sleep};
 
 use crate::refusal::Refusal;
@@ -149,14 +151,12 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
     let peer = peer.cloned().unwrap_or_default();
     let authorization = request.headers.get(header::AUTHORIZATION);
     let authorization = authorization.map(HeaderValue::as_bytes);
-    // Airflow has a field for a password, but none for a token.
-    let password = bearer_of_password(authorization);
-    // Browsers add a certificate also to requests from pages of other web sites.
+    // Browsers add a certificate or a password also to requests from pages of other web sites.
     let is_from_page = request.headers.contains_key(header::ORIGIN);
     let until = Instant::now() + LEADER_WAIT;
     loop {
         let credentials = Credentials {
-            authorization: password.as_ref().map(String::as_bytes).or(authorization),
+            authorization: authorization.filter(|it| !is_from_page || bearer_token(it).is_some()),
             certificate: peer.user().filter(|_| !is_from_page),
         };
         let access = front.access(operation.as_str(), &peer, credentials).await;

@@ -62,6 +62,11 @@ pub(crate) fn set_cookie(name: &str, value: &str, seconds: u64, origin: &str) ->
     HeaderValue::try_from(cookie).unwrap_or(HeaderValue::from_static(""))
 }
 
+/// Whether the request has a header that only browsers send. They do so with every request that can change something.
+pub(crate) fn has_sent(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::ORIGIN) || headers.contains_key(SEC_FETCH_SITE)
+}
+
 /// Checks that a page of this server has sent the request, and returns its origin. Prefers the header
 /// `Sec-Fetch-Site`, which the browser computes itself, because a proxy may have changed `Host`.
 pub(crate) fn check_origin(parts: &Parts) -> Result<String, Problem> {

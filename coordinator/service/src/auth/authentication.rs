@@ -4,8 +4,11 @@
 //! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge.
 
 use std::future::pending;
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
 use libra_config::Authentication;
 use libra_proto::registry::TokenRecord;
 use libra_proto::types::{BatchId, JobId};
@@ -18,11 +21,14 @@ use crate::{ErrorCode, Identity, Role, Service, ServiceError};
 
 /// Maximum time between two checks of an open stream's credential.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// See [`password_as_token`].
+const PASSWORD_PREFIX: &str = "libra-password.";
 
 /// The credentials that came with a request. If a request has both a token and a certificate, the token is used.
 #[derive(Debug, Clone, Default)]
 pub struct Credentials<'a> {
-    /// Value of the header `Authorization`, which should be `Bearer <token>`.
+    /// Value of the header `Authorization`: `Bearer <token>`, or `Basic` with a name and a password. The password is a
+    /// token, and then the name is ignored, or the user's password in LDAP.
     pub authorization: Option<&'a [u8]>,
     /// User, groups and expiry from the client's TLS certificate.
     pub certificate: Option<Claims>,
@@ -35,16 +41,23 @@ impl Service {
     /// with it. `libra_front` refuses all other calls with an expired credential.
     ///
     /// # Errors
-    /// When the credential is missing or not valid, or this node does not know a leader.
+    /// When the credential is missing or not valid, a password cannot be checked now, or this node does not know a
+    /// leader.
     pub async fn identify(
         &self,
         credentials: Credentials<'_>,
+        address: Option<SocketAddr>,
     ) -> Result<Option<Identity>, ServiceError> {
         if !self.requires_authentication() {
             return Ok(None);
         }
         let accepts = |method| self.authentication_methods().contains(&method);
-        let Some(token) = credentials.authorization.and_then(bearer_token) else {
+        let login = credentials.authorization.and_then(login_of);
+        let password = login.as_ref().map(|(_, password)| password.trim());
+        // Clients with a certificate may send a name without a password.
+        let password = password.filter(|it| !it.is_empty() || credentials.certificate.is_none());
+        let Some(token) = password.or_else(|| credentials.authorization.and_then(bearer_token))
+        else {
             let certificate = credentials.certificate;
             let certificate = certificate.filter(|_| accepts(Authentication::Certificate));
             let claims = certificate
@@ -72,12 +85,32 @@ impl Service {
             return Ok(Some(identity));
         }
         let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
-        if bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token)) && !self.has_had_admin() {
+        let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
+        if is_bootstrap && !self.has_had_admin() {
             // The bootstrap token becomes valid once the leader has committed it. Until then, the client gets an error
             // that makes it retry.
             return Err(ServiceError::no_leader(false));
         }
-        Err(refused("the token is not valid"))
+        // The directory must never see a token, not even one that this node refuses.
+        let is_token = parts(token).is_some() || jsonwebtoken::decode_header(token).is_ok();
+        let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
+            return Err(refused("the token is not valid"));
+        };
+        if !self.accepts_passwords() {
+            return Err(refused(
+                "Libra knows no passwords: send a token as the password",
+            ));
+        }
+        let address = address.map(|address| address.ip());
+        let claims = self.inner.passwords.accept(name, password, address).await?;
+        let identity = claims.and_then(|claims| {
+            // The registry stores this value, so it must say nothing about the password.
+            let credential = hash(&format!("ldap {}", claims.user));
+            self.identity(claims, &credential, 0)
+        });
+        identity
+            .map(Some)
+            .ok_or_else(|| refused("the name or the password is wrong"))
     }
 
     /// Waits until the caller's credential is revoked or expires, and returns the error that ends the call.
@@ -284,6 +317,34 @@ pub fn bearer_token(authorization: &[u8]) -> Option<&str> {
     (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
 }
 
+/// The user name and the password in a header `Authorization`, whatever its scheme.
+pub fn name_and_password(authorization: &[u8]) -> Option<(String, String)> {
+    decode_login(std::str::from_utf8(authorization).ok()?.split_once(' ')?.1)
+}
+
+/// Packs a name and a password into a bearer token, for clients that keep only such a token after their login. Every
+/// node accepts it at once, and it needs no record in the registry. It is as secret as the password.
+pub fn password_as_token(name: &str, password: &str) -> String {
+    let encoded = BASE64_STANDARD_NO_PAD.encode(format!("{name}:{password}"));
+    format!("{PASSWORD_PREFIX}{encoded}")
+}
+
+/// The name and the password in `Basic …`, or in a token from [`password_as_token`].
+fn login_of(authorization: &[u8]) -> Option<(String, String)> {
+    if authorization.get(..6)?.eq_ignore_ascii_case(b"basic ") {
+        return name_and_password(authorization);
+    }
+    decode_login(bearer_token(authorization)?.strip_prefix(PASSWORD_PREFIX)?)
+}
+
+fn decode_login(encoded: &str) -> Option<(String, String)> {
+    // Go clients omit the padding.
+    let encoded = encoded.trim().trim_end_matches('=');
+    let decoded = String::from_utf8(BASE64_STANDARD_NO_PAD.decode(encoded).ok()?).ok()?;
+    let (name, password) = decoded.split_once(':')?;
+    Some((name.to_owned(), password.to_owned()))
+}
+
 fn refused(message: &str) -> ServiceError {
     ServiceError::new(ErrorCode::Unauthenticated, message)
 }
@@ -291,6 +352,16 @@ fn refused(message: &str) -> ServiceError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_may_have_colons() {
+        for encoded in ["Basic YW5uOmE6Yg==", "Basic YW5uOmE6Yg"] {
+            let found = login_of(encoded.as_bytes());
+            assert_eq!(found, Some(("ann".to_owned(), "a:b".to_owned())));
+        }
+        assert_eq!(name_and_password(b"Bearer libra_1"), None);
+        assert_eq!(login_of(b"Bearer YW5uOmE6Yg=="), None);
+    }
 
     #[test]
     fn only_a_bearer_is_read() {

@@ -5,6 +5,8 @@ pub(crate) mod discovery;
 pub(crate) mod grant_review;
 pub(crate) mod jwk;
 pub(crate) mod jwt;
+mod ldap;
+pub(crate) mod passwords;
 pub(crate) mod rights;
 pub(crate) mod shares;
 pub(crate) mod sign_on;

@@ -53,6 +53,12 @@ impl Service {
         self.authentication_methods().iter().any(is_token)
     }
 
+    /// Whether users can log in with their password in the LDAP directory.
+    pub fn accepts_passwords(&self) -> bool {
+        self.authentication_methods()
+            .contains(&Authentication::Ldap)
+    }
+
     /// Whether users can log in at the identity provider.
     pub fn has_sign_on(&self) -> bool {
         !self.login().client_id.is_empty()
@@ -133,8 +139,8 @@ impl Service {
     }
 
     /// Returns the token that a browser stores after its user has logged in with `token`. That is `token` itself if
-    /// Libra issued it. Other tokens may be too long for a cookie, and cannot be revoked. So Libra creates a token of
-    /// its own in place of such a token. The new token expires no later than `token`.
+    /// Libra issued it. Other tokens may be too long for a cookie or hold a password, and cannot be revoked. So Libra
+    /// creates a token of its own in their place. The new token expires no later than `token`.
     ///
     /// # Errors
     /// When the user has logged in too often, no such token can be created, or there is no leader.

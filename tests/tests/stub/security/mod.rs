@@ -1,6 +1,7 @@
 //! Access rights: checks each cell of the tables in `deploy/docs/security.md`, over REST and gRPC. Also checks
 //! the first token of a cluster, and revoked tokens. The module `ports` has a table of all operations.
 
+mod ldap;
 mod ports;
 
 use std::fs;

@@ -12,7 +12,9 @@ use axum::{Form, Router};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri, header};
 use libra_proto::types::UserName;
-use libra_service::{AuthorizationResponse, ErrorCode, ServiceError, random_secret};
+use libra_service::{
+    AuthorizationResponse, ErrorCode, ServiceError, password_as_token, random_secret,
+};
 use maud::{DOCTYPE, Markup, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -45,7 +47,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-i
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()
-        .route("/login", get(page).post(log_in_with_token))
+        .route("/login", get(page).post(log_in))
         .route("/login/provider", post(begin_provider_login))
         .route(PROVIDER_CALLBACK, get(finish_provider_login))
         .route("/logout", post(log_out))
@@ -132,28 +134,37 @@ async fn page(
 }
 
 #[derive(Deserialize)]
-struct TokenForm {
-    token: String,
+#[serde(untagged)]
+enum LoginForm {
+    Token { token: String },
+    Password { name: String, password: String },
 }
 
-async fn log_in_with_token(
+async fn log_in(
     State(api): State<Api>,
     credentials: RequestCredentials,
     parts: Parts,
-    Form(form): Form<TokenForm>,
+    Form(form): Form<LoginForm>,
 ) -> Result<Response, Problem> {
     let (next, origin) = (NextPage::of(&parts.uri)?, check_origin(&parts)?);
-    let token = form.token.trim();
+    let (token, by) = match form {
+        LoginForm::Token { token } => (token.trim().to_owned(), "token"),
+        LoginForm::Password { name, password } => (password_as_token(&name, &password), "password"),
+    };
     let authorization = format!("Bearer {token}");
     let access = credentials.access_with(&api, Some(authorization.as_bytes()));
     let caller = access.await.caller();
     let identity = caller.as_ref().ok().and_then(|it| it.identity().cloned());
     Ok(match (caller, identity) {
         (Ok(caller), Some(identity)) => {
-            match api.service().browser_token(&caller, token, &identity).await {
+            match api
+                .service()
+                .browser_token(&caller, &token, &identity)
+                .await
+            {
                 Ok(token) => {
                     let user = identity.user.as_str();
-                    logged_in(&api, &credentials, &next, &origin, &token, user, "token")
+                    logged_in(&api, &credentials, &next, &origin, &token, user, by)
                 }
                 Err(error) => failed(&api, &credentials, &next, &error),
             }
@@ -279,6 +290,15 @@ fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Respo
         @if api.service().has_sign_on() {
             form method="post" action=(next.after("/login/provider")) {
                 button { "Log in with single sign-on" }
+            }
+        }
+        @if api.service().accepts_passwords() {
+            form method="post" action=(next.after("/login")) {
+                label for="name" { "Name" }
+                input #name name="name" autocomplete="username" autocapitalize="none" required;
+                label for="password" { "Password" }
+                input #password name="password" type="password" autocomplete="current-password" required;
+                button { "Log in with password" }
             }
         }
         @if api.service().accepts_tokens() {

@@ -47,9 +47,12 @@ impl RequestCredentials {
     fn of(parts: &Parts) -> Self {
         let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_default();
         let header = parts.headers.get(header::AUTHORIZATION);
-        // Ignore other schemes than Bearer: a proxy may have asked the browser for a password of its own.
-        let header = header.filter(|value| bearer_token(value.as_bytes()).is_some());
         let cookie = browser::cookie(&parts.headers, browser::TOKEN, peer.has_tls);
+        // A browser's password does not count. It may be for a proxy, and is also added for pages of other web sites.
+        let takes_password = cookie.is_none() && !browser::has_sent(&parts.headers);
+        let header = header.filter(|value| {
+            bearer_token(value.as_bytes()).is_some() || (takes_password && peer.user().is_none())
+        });
         // Browsers add cookies and certificates also to requests from pages of other web sites.
         let has_certificate = parts.headers.contains_key(header::ORIGIN) && peer.user().is_some();
         let reads = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&parts.method);

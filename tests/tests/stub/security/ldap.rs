@@ -1,0 +1,235 @@
+//! Names and passwords from a real OpenLDAP.
+
+use std::net::IpAddr;
+
+use anyhow::{Context as _, Result, ensure};
+use arrow_flight::flight_service_client::FlightServiceClient;
+use futures::future::try_join_all;
+use libra_tests::harness::{
+    Api, Directory, Libra, LibraBuilder, Reply, Signal, create_token, until,
+};
+use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tonic::transport::Endpoint;
+
+use super::{BOOTSTRAP, is_accepted};
+
+/// `alice:alice-password`
+const ALICE: &str = "Basic YWxpY2U6YWxpY2UtcGFzc3dvcmQ=";
+
+fn node(spark: &str, settings: impl IntoIterator<Item = (&'static str, String)>) -> LibraBuilder {
+    let node = Libra::on(spark).env("LIBRA_BOOTSTRAP_TOKEN", BOOTSTRAP);
+    settings
+        .into_iter()
+        .fold(node, |node, (key, value)| node.set(key, value))
+}
+
+async fn me(api: &Api, name: &str, password: &str) -> Result<Reply> {
+    let request = api.request(Method::GET, "/api/v1/me");
+    api.send(request.basic_auth(name, Some(password))).await
+}
+
+/// Returns the credential that Flight hands back.
+async fn handshake(node: &Libra, authorization: &str) -> Result<String> {
+    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
+    let mut request = tonic::Request::new(futures::stream::empty());
+    request
+        .metadata_mut()
+        .insert("authorization", authorization.parse()?);
+    let mut client = FlightServiceClient::new(endpoint.connect().await?);
+    let response = client.handshake(request).await?;
+    let credential = response.metadata().get("authorization");
+    Ok(credential.context("no credential")?.to_str()?.to_owned())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let settings = directory.settings().into_iter();
+    let cluster = settings.fold(three_nodes(&stub), |it, (key, value)| it.set(key, value));
+    let cluster = cluster.start().await?;
+    let (api, other) = (cluster.api(1)?, cluster.api(2)?);
+
+    let users = [
+        ("alice", "alice", &["analysts"][..]),
+        (" ALICE ", "alice", &["analysts"]),
+        ("Bob", "bob", &["sales", "staff"]),
+    ];
+    try_join_all(
+        users
+            .repeat(8)
+            .into_iter()
+            .map(|(name, user, groups)| async move {
+                let me: Value = me(api, name, &format!("{user}-password"))
+                    .await?
+                    .json(&[200])?;
+                ensure!(me["user"] == user && me["groups"] == json!(groups), "{me}");
+                Ok(())
+            }),
+    )
+    .await?;
+    ensure!((directory.lookups("alice")?, directory.lookups("bob")?) == (1, 1));
+
+    let bearer = handshake(cluster.node(1)?, ALICE).await?;
+    ensure!(bearer.starts_with("Bearer "));
+    ensure!(handshake(cluster.node(2)?, &bearer).await? == bearer);
+
+    let livy = Api::new(&format!("http://127.0.0.1:{}", cluster.node(3)?.livy()))?;
+    for (port, path, body) in [
+        (
+            api,
+            "/api/v1/sessions/default/statements",
+            json!({"code": "SELECT 1"}),
+        ),
+        (&livy, "/sessions", json!({"kind": "sql"})),
+    ] {
+        let post = || {
+            port.request(Method::POST, path)
+                .header("authorization", ALICE)
+                .json(&body)
+        };
+        port.send(post()).await?.expect(&[200, 201, 202])?;
+        let from_page = post().header("origin", "https://other.example");
+        port.send(from_page).await?.expect(&[401])?;
+    }
+
+    ensure!(
+        api.get("/login")
+            .await?
+            .text()
+            .contains("name=\"password\"")
+    );
+    let log_in = |form: &'static str| {
+        let request = api
+            .request(Method::POST, "/login")
+            .header("origin", api.base());
+        api.send(
+            request
+                .header("content-type", "application/x-www-form-urlencoded")
+                .body(form),
+        )
+    };
+    log_in("name=bob&password=wrong").await?.expect(&[401])?;
+    let reply = log_in("name=bob&password=bob-password").await?;
+    let cookie = reply
+        .header("set-cookie")
+        .and_then(|it| it.split(';').next());
+    let cookie = cookie.with_context(|| reply.text())?;
+    ensure!(cookie.starts_with("libra-token=libra_"), "{cookie}");
+    until("the login to count on another node", TIME_LIMIT, || async {
+        // The password of a proxy does not replace the login.
+        let request = other
+            .request(Method::GET, "/api/v1/me")
+            .header("authorization", ALICE);
+        let me: Value = other
+            .send(request.header("cookie", cookie))
+            .await?
+            .json(&[200, 401])?;
+        Ok(me["user"] == "bob" && me["groups"] == json!(["sales", "staff"]))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let settings = directory.settings().into_iter();
+    let settings = settings.filter(|(key, _)| !key.ends_with(".ca") && !key.ends_with(".url"));
+    let node = node(stub.connection_string(), settings)
+        .set("libra.security.ldap.url", &directory.plain_url);
+    let node = node.start().await?;
+    let api = &node.api;
+
+    // This also ends the bootstrap token.
+    let token = create_token(&node, BOOTSTRAP, "carol --role admin", None).await?;
+    ensure!(me(api, "alice", &token).await?.json::<Value>(&[200])?["user"] == "carol");
+    for (name, password) in [
+        ("alice", ""),
+        ("alice", BOOTSTRAP),
+        ("alice", &format!("{token}0")),
+        ("al*", "alice-password"),
+        ("nobody", "alice-password"),
+        ("Admin", "admin-password"),
+        ("twin", "twin-password"),
+    ] {
+        me(api, name, password).await?.expect(&[401])?;
+    }
+    ensure!(directory.lookups("alice")? == 0);
+
+    for _ in 0..8 {
+        me(api, "alice", "her-old-password").await?.expect(&[401])?;
+    }
+    me(api, "alice", "alice-password").await?.expect(&[200])?;
+    for name in ["alice", "bob"] {
+        for (guess, status) in [401, 401, 401, 401, 401, 429].into_iter().enumerate() {
+            me(api, name, &guess.to_string()).await?.expect(&[status])?;
+        }
+    }
+    me(api, "alice", "alice-password").await?.expect(&[200])?;
+    me(api, "BOB", "bob-password").await?.expect(&[429])?;
+    ensure!(directory.lookups("bob")? == 5);
+    let elsewhere = reqwest::Client::builder()
+        .no_proxy()
+        .local_address(IpAddr::from([127, 0, 0, 2]));
+    let elsewhere = api.with("http", elsewhere.build()?);
+    me(&elsewhere, "bob", "bob-password")
+        .await?
+        .expect(&[200])?;
+    Ok(())
+}
+
+async fn ensure_outage(node: &Libra, reason: &str) -> Result<()> {
+    until("a token to count", TIME_LIMIT, || {
+        is_accepted(&node.api, BOOTSTRAP)
+    })
+    .await?;
+    let text = me(&node.api, "bob", "bob-password")
+        .await?
+        .expect(&[503])?
+        .text();
+    ensure!(text.contains("LDAP directory is not available"), "{text}");
+    until(reason, TIME_LIMIT, || async {
+        Ok(node.log()?.contains(reason))
+    })
+    .await?;
+    let log = node.log()?;
+    ensure!(!log.contains("bob-password") && !log.contains("bind-secret"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_is_no_wrong_password() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let without = |name: &str| {
+        let settings = directory.settings().into_iter();
+        node(
+            stub.connection_string(),
+            settings.filter(|(key, _)| !key.ends_with(name)),
+        )
+    };
+    ensure_outage(&without(".ca").start().await?, "UnknownIssuer").await?;
+    let wrong = without(".bind-password").set("libra.security.ldap.bind-password", "wrong");
+    ensure_outage(
+        &wrong.start().await?,
+        "login as libra.security.ldap.bind-dn",
+    )
+    .await?;
+
+    let node = node(stub.connection_string(), directory.settings())
+        .start()
+        .await?;
+    me(&node.api, "alice", "alice-password")
+        .await?
+        .expect(&[200])?;
+    directory.process.signal(Signal::STOP)?;
+    ensure_outage(&node, "no answer within").await?;
+    me(&node.api, "alice", "alice-password")
+        .await?
+        .expect(&[200])?;
+    directory.process.signal(Signal::CONT)?;
+    until("logins to work again", TIME_LIMIT, || async {
+        Ok(me(&node.api, "bob", "bob-password").await?.status == 200)
+    })
+    .await
+}
