@@ -84,15 +84,15 @@ fn token(text: &str) -> Option<(Kind, usize)> {
     let first = text.chars().next()?;
     let token = match first {
         ';' => (Kind::Semicolon, 1),
-        '\'' | '"' => quoted(text, 0, first, Escapes::Backslash),
-        '`' => quoted(text, 0, first, Escapes::None),
+        '\'' | '"' => quoted_token(text, 0, first, Escapes::Backslash),
+        '`' => quoted_token(text, 0, first, Escapes::None),
         'r' | 'R' if text[1..].starts_with(['\'', '"']) => {
             let quote = if text[1..].starts_with('"') {
                 '"'
             } else {
                 '\''
             };
-            quoted(text, 1, quote, Escapes::None)
+            quoted_token(text, 1, quote, Escapes::None)
         }
         '$' => dollar_quoted(text).unwrap_or((Kind::Other, 1)),
         '-' if text.starts_with("--") => (Kind::Comment { closed: true }, line_comment(text)),
@@ -134,7 +134,7 @@ enum Escapes {
 /// Reads a string or a quoted name. The opening quote is at byte `from`. Returns the kind, and the index after the
 /// closing quote. A doubled quote counts as the end of one string and the start of the next, which makes no difference
 /// for the end of the statement.
-fn quoted(text: &str, from: usize, quote: char, escapes: Escapes) -> (Kind, usize) {
+fn quoted_token(text: &str, from: usize, quote: char, escapes: Escapes) -> (Kind, usize) {
     let mut chars = text[from..].char_indices().skip(1);
     while let Some((at, c)) = chars.next() {
         if c == '\\' && escapes == Escapes::Backslash {
