@@ -1,7 +1,7 @@
 #!/bin/sh
 # Prints the path of a jar that tests need. Maven downloads it once.
 #
-#   tests/jar.sh GROUP:ARTIFACT:VERSION
+#   tests/jar.sh GROUP:ARTIFACT:VERSION[:jar:CLASSIFIER]
 set -eu
 
 artifact="${1:?usage: $0 GROUP:ARTIFACT:VERSION}"

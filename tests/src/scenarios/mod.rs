@@ -16,6 +16,7 @@ mod lake;
 mod lost_servers;
 pub mod preemption;
 mod steps;
+mod thrift;
 pub mod writes;
 
 use std::fs;
@@ -46,6 +47,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<lost_servers::LostServers>("lost-servers"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
+    entry::<thrift::Thrift>("thrift"),
     entry::<writes::Writes>("writes"),
 ];
 

@@ -22,4 +22,5 @@ mod runaways;
 mod skeleton;
 mod spark_conformance;
 mod sql;
+mod thrift;
 mod usage;

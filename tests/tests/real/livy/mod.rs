@@ -1,6 +1,6 @@
 //! Real clients of Apache Livy: Airflow's `LivyOperator`, the package `livy` and dbt-fabricspark.
 //!
-//! Needs what `tests/run slow` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_LIVY` and
+//! Needs what `tests/run slow` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_AIRFLOW` and
 //! `LIBRA_TEST_LIVY_DBT`.
 
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ async fn run(script: &str, variable: &str) -> Result<()> {
 
 #[tokio::test]
 async fn long_airflow_never_notices_a_killed_coordinator() -> Result<()> {
-    run("with_airflow.py", "LIBRA_TEST_LIVY").await
+    run("with_airflow.py", "LIBRA_TEST_AIRFLOW").await
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use libra_tests::harness::{
 };
 use libra_tests::scene::{TIME_LIMIT, repeats};
 
-const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+pub(crate) const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 
 /// Runs a script of this folder on a Spark of its own, because the rights hold for the whole server.
 async fn check(script: &str, arguments: &[&str]) -> Result<()> {
@@ -23,7 +23,7 @@ async fn start_spark() -> Result<SparkServer> {
         .await
 }
 
-fn with_logins(node: LibraBuilder) -> LibraBuilder {
+pub(crate) fn with_logins(node: LibraBuilder) -> LibraBuilder {
     node.set("libra.security.authentication", "token")
         .set("libra.security.roles.admin.users", "admins")
         .set("libra.bootstrap-token", ADMIN_TOKEN)

@@ -3,6 +3,7 @@
 
 mod ldap;
 mod ports;
+mod thrift;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -20,6 +20,7 @@ pub mod queue;
 pub mod report;
 pub mod reserves;
 pub mod reuse;
+pub mod thrift;
 pub mod security;
 pub mod spark;
 

@@ -6,6 +6,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::Change;
 use libra_raft::registry::Registry;
+use libra_thrift::codec::{CALL, Fields, frame, kind};
 use prost::Message;
 
 use libra_tests::stub::rows::{Column, Content, Table};
@@ -30,6 +31,13 @@ pub(super) fn settings() -> Vec<Vec<u8>> {
         "LIBRA_CLUSTER_PEERS={\"1\": \"a:9090\"}\nLIBRA_SPARK_REMOTE=sc://a:1,sc://b:2\nLIBRA_LOG_LEVEL=info,x=debug",
         "libra.cluster.election-ms=[300, 600]\nspark.config.spark.sql.ansi.enabled=true",
     ])
+}
+
+pub(super) fn thrift() -> Vec<Vec<u8>> {
+let request = Fields::new().int(1, 9).bytes(2, "alice").map(4, kind::BINARY, &[("libra.pool", frame(b"etl"))]).structs(5, vec![Fields::new().flag(1, true).long(2, 7)]);
+let call = Fields::new().nested(1, &request).into_message(CALL, "OpenSession", 1);
+let with_sasl = [vec![1], frame(b"PLAIN"), vec![5], frame(b"\0alice\0secret"), frame(&call)];
+vec![call, with_sasl.concat()]
 }
 
 pub(super) fn allocations() -> Vec<Vec<u8>> {

@@ -13,6 +13,7 @@ use libra_proto::registry::{Command, SnapshotRecord};
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_raft::registry::Registry;
 use libra_service::PoolName;
+use libra_thrift::codec::{read_frame, read_login, read_message};
 use prost::Message;
 
 use super::seeds;
@@ -28,7 +29,8 @@ pub struct Target {
 }
 
 /// All targets.
-pub static TARGETS: [Target; 13] = [
+pub static TARGETS: [Target; 14] = [
+Target { name: "thrift", run: fuzz_thrift, seeds: seeds::thrift },
     Target {
         name: "config_file",
         run: fuzz_config_file,
@@ -162,6 +164,14 @@ fn format_error(loaded: Result<config::Loaded, config::ConfigError>) {
 }
 
 /// `fairscheduler.xml`.
+/// Reads the bytes as a connection without SASL, and as one with it.
+fn fuzz_thrift(mut bytes: &[u8]) {
+let _ = std::hint::black_box(read_message(&mut &*bytes));
+if read_login(&mut bytes).is_ok() {
+while let Ok(mut frame) = read_frame(&mut bytes) {
+let _ = std::hint::black_box(read_message(&mut frame));
+}}}
+
 fn fuzz_allocations(bytes: &[u8]) {
     let _ = std::hint::black_box(read_allocations(&String::from_utf8_lossy(bytes)));
 }

@@ -3,6 +3,6 @@ name: shop
 version: "1.0"
 profile: shop
 flags: {send_anonymous_usage_stats: false}
-seeds: {+file_format: delta}
-models: {+file_format: delta}
+seeds: {+file_format: "{{ 'parquet' if target.name == 'thrift' else 'delta' }}"}
+models: {+file_format: "{{ 'parquet' if target.name == 'thrift' else 'delta' }}"}
 snapshots: {+file_format: delta}

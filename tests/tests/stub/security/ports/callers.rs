@@ -20,7 +20,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::Request;
+use super::{Request, thrift};
 
 /// 20 KiB, as long as the tokens of some identity providers. All ports must accept it.
 pub(crate) static BOOTSTRAP: LazyLock<String> = LazyLock::new(|| "x".repeat(20 << 10));
@@ -115,6 +115,9 @@ pub(crate) struct World {
     /// Numbers of the session and the statement that the same token started over Livy's API.
     pub(crate) livy_session: u64,
     pub(crate) livy_statement: u64,
+ thrift_port: u16,
+/// The same for the Thrift port.
+pub(crate) thrift_handles: [Vec<u8>; 2],
 }
 
 impl World {
@@ -137,6 +140,7 @@ impl World {
             livy_port: node.livy(),
             livy_session: 0,
             livy_statement: 0,
+ thrift_port: node.thrift(), thrift_handles: Default::default(),
         };
         until_some("the bootstrap token to count", TIME_LIMIT, || async {
             Ok(world
@@ -184,7 +188,7 @@ impl World {
         Ok((created.secret, id))
     }
 
-    /// Starts a batch and statements over REST, Livy's API and Spark Connect with the same token, and waits until the token has
+    /// Starts a batch and statements over several ports with the same token, and waits until the token has
     /// expired.
     async fn begin_statements(&mut self) -> Result<()> {
         let (token, _) = self.create_token("alice", "", SHORT_TOKEN_LIFETIME).await?;
@@ -209,6 +213,10 @@ impl World {
         let statements = format!("{sessions}/{}/statements", self.livy_session);
         let code = r#"{"code": "SELECT 1"}"#;
         self.livy_statement = self.create_over_livy(&statements, code).await?;
+
+let session = thrift::identifier(&self.ask_thrift(Caller::Expired, "OpenSession", &[]).await?.bytes().await?)?;
+let operation = self.ask_thrift(Caller::Expired, "ExecuteStatement", &session).await?.bytes().await?;
+self.thrift_handles = [session, thrift::identifier(&operation)?];
 
         let mut spark = SparkConnectServiceClient::new(self.channels[1].clone());
         let execute =
@@ -301,6 +309,13 @@ impl World {
     pub(crate) async fn ask(&self, caller: Caller, request: &Request) -> Result<Answer> {
         match request {
             Request::Rest(line, body) => self.ask_rest(caller, line, body).await,
+Request::Thrift(method, identifier) => {
+let response = self.ask_thrift(caller, method, identifier).await?;
+let text = format!("{} {}", response.status(), response.bytes().await?.escape_ascii());
+let signs = [("401 Unauthorized", '?'), ("(unauthenticated)", '?'), ("(forbidden)", '-'), ("not-found)", '0')];
+let kind = signs.iter().find(|it| text.contains(it.0)).map_or('+', |it| it.1);
+Ok(Answer { kind, text })
+}
             Request::Grpc(port, path, message) => {
                 let channels = if caller == Caller::Node {
                     &self.node_channels
@@ -315,6 +330,12 @@ impl World {
             }
         }
     }
+
+async fn ask_thrift(&self, caller: Caller, method: &str, identifier: &[u8]) -> Result<reqwest::Response> {
+let scheme = if caller == Caller::Node { "https" } else { "http" };
+let url = format!("{scheme}://127.0.0.1:{}/", self.thrift_port);
+Ok(self.rest(caller, Method::POST, &url).body(thrift::call(method, identifier)).send().await?)
+}
 
     async fn ask_rest(&self, caller: Caller, line: &str, body: &str) -> Result<Answer> {
         let name = caller.name();

@@ -1,6 +1,6 @@
 //! One table of access rights: all operations of all ports, for each kind of caller.
 //!
-//! - `rows`: the table. `flight`: its rows for Flight SQL.
+//! - `rows`: the table. `flight`, `thrift`: its rows for these ports.
 //! - `callers`: the callers, and how they send requests.
 //! - `known`: names of all operations. Each needs a row.
 
@@ -8,6 +8,7 @@ mod callers;
 mod flight;
 mod known;
 mod rows;
+mod thrift;
 
 use std::collections::BTreeSet;
 
@@ -39,6 +40,8 @@ pub(crate) enum Request {
     Rest(String, String),
     /// A port, a path and a message.
     Grpc(Port, String, Vec<u8>),
+    /// A method, and the identifier of its handle.
+    Thrift(String, Vec<u8>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,6 +176,7 @@ fn audited_request(request: &Request, caller: Caller) -> String {
             format!("admin/{}", method.to_lowercase())
         }
         Request::Grpc(_, path, _) => path.to_lowercase(),
+ Request::Thrift(method, _) => format!("thrift/{method}").to_lowercase(),
     }
 }
 

@@ -9,7 +9,7 @@ use libra_proto::spark::{
 use prost::Message;
 
 use super::callers::{CLIENT_OPERATION, CLIENT_SESSION, World, execute};
-use super::{Port, Request, Right, Row, flight};
+use super::{Port, Request, Right, Row, flight, thrift};
 
 //                         nobody, guesser, expired, revoked, viewer, bob, alice, admin, node
 /// Allowed without a credential.
@@ -41,6 +41,7 @@ pub(super) fn all(world: &World) -> Vec<Row> {
     rows.extend(admin(&world.job));
     rows.extend(connect());
     rows.extend(flight::rows(&world.job));
+rows.extend(thrift::rows(&world.thrift_handles));
     rows
 }
 

@@ -1,0 +1,57 @@
+//! Unmodified clients of HiveServer2's Thrift protocol, on a real Spark.
+
+use anyhow::Result;
+use libra_tests::harness::{
+    Certificates, Directory, HiveDriver, Libra, SharedSpark, SparkServer, run_users, tokens_of_users,
+};
+use libra_tests::scenarios;
+
+use crate::rights::{ADMIN_TOKEN, with_logins};
+
+#[tokio::test]
+async fn real_two_users_work_over_all_transports() -> Result<()> {
+    let certificates = Certificates::new(&[]).await?;
+    let mut node = with_logins(Libra::on(&SharedSpark::find()?.endpoint))
+        .set("libra.tls.optional", true)
+        .set("libra.results.max-rows", 5_000);
+    for (key, value) in certificates.of_node(1) {
+        node = node.env(key, &value);
+    }
+    let node = node.start().await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    let ca = certificates.file("node-ca").display().to_string();
+    run_users("real/thrift/protocol.py", &node, &[&tokens, &node.thrift().to_string(), &ca]).await
+}
+
+#[tokio::test]
+async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result<()> {
+    let spark = || {
+        SparkServer::builder()
+            .conf("spark.sql.catalogImplementation", "hive")
+            .conf("spark.sql.session.timeZone", "Asia/Kolkata")
+            .conf("spark.sql.timeType.enabled", "true")
+            .conf("spark.sql.catalog.other", "org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog")
+            .conf("spark.sql.catalog.other.url", "jdbc:derby:memory:other;create=true")
+    };
+    let (spark, peer, directory) =
+        tokio::try_join!(spark().with_plugin().start(), spark().thrift_server().start(), Directory::start())?;
+    let mut node = with_logins(Libra::on(&spark.endpoint())).set("libra.rights", "on");
+    for (key, value) in directory.settings() {
+        node = node.set(key, value);
+    }
+    let node = node.start().await?;
+    let arguments = [
+        tokens_of_users(&node, ADMIN_TOKEN).await?,
+        node.thrift().to_string(),
+        peer.port().to_string(),
+        HiveDriver::Hive2.class_path()?,
+        HiveDriver::Hive4.class_path()?,
+        HiveDriver::Kyuubi.class_path()?,
+    ];
+    run_users("real/thrift/beside_peer.py", &node, &arguments.each_ref().map(String::as_str)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_jdbc_loses_no_row_and_repeats_no_write() -> Result<()> {
+    scenarios::run("thrift --short").await?.passed()
+}
