@@ -29,10 +29,16 @@ impl HiveDriver {
             Self::Kyuubi => "org.apache.kyuubi:kyuubi-hive-jdbc-shaded:1.12.0",
         };
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh");
-        let found = Command::new(script).arg(artifact).stderr(Stdio::inherit()).output()?;
+        let found = Command::new(script)
+            .arg(artifact)
+            .stderr(Stdio::inherit())
+            .output()?;
         ensure!(found.status.success(), "{artifact} was not downloaded");
         // Spark's jars have the logging that the drivers need.
-        Ok(format!("{}:{spark}", String::from_utf8(found.stdout)?.trim()))
+        Ok(format!(
+            "{}:{spark}",
+            String::from_utf8(found.stdout)?.trim()
+        ))
     }
 
     /// A command that runs a Java source file of the folder `tests`.

@@ -24,7 +24,7 @@ use crate::body::Body;
 use crate::call::Call;
 use crate::lines::range;
 use crate::refusal::Refusal;
-use crate::request::{IdOrName, NewSession, Resources, Window};
+use crate::request::{IdOrName, NewSession, Window};
 
 /// The upper 64 bits of the UUID of each Livy session. They begin with `Livy` in ASCII.
 const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;

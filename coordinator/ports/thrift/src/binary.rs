@@ -24,7 +24,7 @@ const BAD: u8 = 3;
 const COMPLETE: u8 = 5;
 
 /// Maximum size of the login. It has room for a large JWT.
-const MAX_LOGIN_BYTES: usize = 64 << 10;
+pub(crate) const MAX_LOGIN_BYTES: usize = 64 << 10;
 /// A client can vanish without closing its connection.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(24);
 /// Time for a client to read the error that ends its connection.

@@ -39,7 +39,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 pub fn start(mut connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
     let limits = &front.service().options().config.limits;
     let options = HttpServerOptions {
-        header_bytes: limits.header_bytes,
+        header_bytes: limits.header_bytes.min(binary::MAX_LOGIN_BYTES),
         stalled_reader: limits.stalled_reader,
         shutdown_grace: SHUTDOWN_GRACE,
     };

@@ -1,7 +1,7 @@
 //! One address for all nodes, like a load balancer for TCP. It tells when a certain call passes, and can lose its answer.
 
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
 use anyhow::Result;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -33,7 +33,9 @@ impl Balancer {
             connections.spawn(async move {
                 let mut unsent = 0;
                 let _ = balancer.forward(&mut client, &mut unsent).await;
-                balancer.cut_answers.fetch_add(usize::from(unsent > 0), Ordering::Relaxed);
+                balancer
+                    .cut_answers
+                    .fetch_add(usize::from(unsent > 0), Ordering::Relaxed);
                 // JDBC repeats a call after an orderly close, but not after a reset.
                 client.shutdown().await?;
                 tokio::io::copy(&mut client, &mut tokio::io::sink()).await
@@ -44,7 +46,11 @@ impl Balancer {
     /// Waits for a call over HTTP that contains `text`. Returns the port of its node.
     pub(super) async fn until_call(&self, text: &'static str, loses_answer: bool) -> Result<u16> {
         let (passed, port) = oneshot::channel();
-        *self.wanted.lock().await = Some(Wanted { text, loses_answer, passed });
+        *self.wanted.lock().await = Some(Wanted {
+            text,
+            loses_answer,
+            passed,
+        });
         Ok(port.await?)
     }
 
@@ -81,6 +87,10 @@ impl Balancer {
 fn response_length(bytes: &[u8]) -> Option<usize> {
     let text = bytes.utf8_chunks().next()?.valid();
     let (head, _) = text.split_once("\r\n\r\n")?;
-    let body: usize = head.lines().find_map(|it| it.strip_prefix("content-length: "))?.parse().ok()?;
+    let body: usize = head
+        .lines()
+        .find_map(|it| it.strip_prefix("content-length: "))?
+        .parse()
+        .ok()?;
     Some(head.len() + 4 + body)
 }

@@ -16,17 +16,26 @@ use tokio::time::timeout;
 use super::steps::{count_markers, kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, until};
+use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, Submit, until};
 use crate::report::Report;
 use balancer::Balancer;
 
 const STEP_WITHIN: Duration = Duration::from_secs(180);
 /// Faults hit the calls with these texts in turn.
-const CALLS: [&str; 5] = ["INSERT", "FetchResults", "SELECT", "FetchResults", "GetOperationStatus"];
+const CALLS: [&str; 5] = [
+    "INSERT",
+    "FetchResults",
+    "SELECT",
+    "FetchResults",
+    "GetOperationStatus",
+];
 const HTTP: &str = ";transportMode=http;httpPath=cliservice";
 /// The user, the driver and the end of the address of each client.
-const CLIENTS: [(&str, HiveDriver, &str); 3] =
-    [("alice", HiveDriver::Hive2, HTTP), ("bob", HiveDriver::Hive4, HTTP), ("carol", HiveDriver::Hive2, "")];
+const CLIENTS: [(&str, HiveDriver, &str); 3] = [
+    ("alice", HiveDriver::Hive2, HTTP),
+    ("bob", HiveDriver::Hive4, HTTP),
+    ("carol", HiveDriver::Hive2, ""),
+];
 
 /// Kills the coordinator of Hive's JDBC drivers, and loses answers: 100 times each (short: 5).
 #[derive(Debug, clap::Args)]
@@ -34,17 +43,34 @@ pub(super) struct Thrift {}
 
 impl Scenario for Thrift {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let spark = SparkServer::builder().with_plugin().cores(4).start().await?;
-        let mut cluster = Cluster::on(&spark.endpoint()).profile(Profile::Patient).start().await?;
-        cluster.any()?.rows("default", "CREATE TABLE markers (marker STRING) USING csv").await?;
-        let ports = cluster.ids().into_iter().map(|id| Ok((id, cluster.node(id)?.thrift())));
+        let spark = SparkServer::builder()
+            .with_plugin()
+            .cores(4)
+            .start()
+            .await?;
+        let mut cluster = Cluster::on(&spark.endpoint())
+            .profile(Profile::Patient)
+            .start()
+            .await?;
+        let create = Submit::sql("CREATE TABLE markers (marker STRING) USING csv");
+        cluster.any()?.run("default", &create, STEP_WITHIN).await?;
+        let ports = cluster
+            .ids()
+            .into_iter()
+            .map(|id| Ok((id, cluster.node(id)?.thrift())));
         let ports: Vec<_> = ports.collect::<Result<_>>()?;
-        let (balancer, listener) = (Arc::new(Balancer::default()), TcpListener::bind("127.0.0.1:0").await?);
+        let (balancer, listener) = (
+            Arc::new(Balancer::default()),
+            TcpListener::bind("127.0.0.1:0").await?,
+        );
         balancer.target.store(ports[0].1, Ordering::Relaxed);
         let (folder, mut clients) = (tempfile::tempdir()?, Vec::new());
         for (user, driver, transport) in CLIENTS {
             let mut java = driver.java("src/scenarios/thrift/Load.java")?;
-            java.args([&format!("jdbc:hive2://{}/{transport}", listener.local_addr()?), user]);
+            java.args([
+                &format!("jdbc:hive2://{}/{transport}", listener.local_addr()?),
+                user,
+            ]);
             clients.push(GroupProcess::start(user, java, &folder.path().join(user))?);
         }
         let mut serving = JoinSet::new();
@@ -55,8 +81,13 @@ impl Scenario for Thrift {
             for loses_answer in [true, false] {
                 until_all_go_on(&clients).await?;
                 let port = timeout(STEP_WITHIN, balancer.until_call(call, loses_answer)).await??;
-                let at = ports.iter().position(|it| it.1 == port).context("no such node")?;
-                balancer.target.store(ports[(at + 1) % ports.len()].1, Ordering::Relaxed);
+                let at = ports
+                    .iter()
+                    .position(|it| it.1 == port)
+                    .context("no such node")?;
+                balancer
+                    .target
+                    .store(ports[(at + 1) % ports.len()].1, Ordering::Relaxed);
                 if loses_answer {
                     report.add(format!("lost answers: {call}"), 1);
                 } else {
@@ -76,25 +107,39 @@ impl Scenario for Thrift {
 /// The outcome and the marker of each step of a client so far.
 fn steps_of(client: &GroupProcess) -> Result<Vec<(String, String)>> {
     let printed = client.printed()?;
-    let steps = printed.lines().filter_map(|it| it.strip_prefix("step ")?.split_once(' '));
-    Ok(steps.map(|(outcome, marker)| (outcome.to_owned(), marker.to_owned())).collect())
+    let steps = printed
+        .lines()
+        .filter_map(|it| it.strip_prefix("step ")?.split_once(' '));
+    Ok(steps
+        .map(|(outcome, marker)| (outcome.to_owned(), marker.to_owned()))
+        .collect())
 }
 
 async fn until_all_go_on(clients: &[GroupProcess]) -> Result<()> {
     let before: Vec<_> = clients.iter().map(steps_of).collect::<Result<_>>()?;
     for (client, before) in clients.iter().zip(before) {
-        until("the next step of a client", STEP_WITHIN, || async { Ok(steps_of(client)?.len() > before.len()) })
-            .await
-            .with_context(|| client.tail(20))?;
+        until("the next step of a client", STEP_WITHIN, || async {
+            Ok(steps_of(client)?.len() > before.len())
+        })
+        .await
+        .with_context(|| client.tail(20))?;
     }
     Ok(())
 }
 
-async fn check(cluster: &Cluster, clients: &[GroupProcess], cut_answers: usize, report: &mut Report) -> Result<()> {
-    let mut written = count_markers(cluster.any()?, "default", "markers").await?;
+async fn check(
+    cluster: &Cluster,
+    clients: &[GroupProcess],
+    cut_answers: usize,
+    report: &mut Report,
+) -> Result<()> {
+    let mut written = count_markers(cluster.any()?, "default", "markers", STEP_WITHIN).await?;
     let mut errors = Vec::new();
     for (client, (_, driver, transport)) in clients.iter().zip(CLIENTS) {
-        let name = format!("{driver:?}, {}", if transport == HTTP { "HTTP" } else { "binary" });
+        let name = format!(
+            "{driver:?}, {}",
+            if transport == HTTP { "HTTP" } else { "binary" }
+        );
         for (outcome, marker) in steps_of(client)? {
             report.add(format!("{name}: {outcome}"), 1);
             match outcome.as_str() {

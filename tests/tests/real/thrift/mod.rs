@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use libra_tests::harness::{
-    Certificates, Directory, HiveDriver, Libra, SharedSpark, SparkServer, run_users, tokens_of_users,
+    Certificates, Directory, HiveDriver, Libra, SharedSpark, SparkServer, run_users,
+    tokens_of_users,
 };
 use libra_tests::scenarios;
 
@@ -20,7 +21,12 @@ async fn real_two_users_work_over_all_transports() -> Result<()> {
     let node = node.start().await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     let ca = certificates.file("node-ca").display().to_string();
-    run_users("real/thrift/protocol.py", &node, &[&tokens, &node.thrift().to_string(), &ca]).await
+    run_users(
+        "real/thrift/protocol.py",
+        &node,
+        &[&tokens, &node.thrift().to_string(), &ca],
+    )
+    .await
 }
 
 #[tokio::test]
@@ -30,11 +36,20 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
             .conf("spark.sql.catalogImplementation", "hive")
             .conf("spark.sql.session.timeZone", "Asia/Kolkata")
             .conf("spark.sql.timeType.enabled", "true")
-            .conf("spark.sql.catalog.other", "org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog")
-            .conf("spark.sql.catalog.other.url", "jdbc:derby:memory:other;create=true")
+            .conf(
+                "spark.sql.catalog.other",
+                "org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog",
+            )
+            .conf(
+                "spark.sql.catalog.other.url",
+                "jdbc:derby:memory:other;create=true",
+            )
     };
-    let (spark, peer, directory) =
-        tokio::try_join!(spark().with_plugin().start(), spark().thrift_server().start(), Directory::start())?;
+    let (spark, peer, directory) = tokio::try_join!(
+        spark().with_plugin().start(),
+        spark().thrift_server().start(),
+        Directory::start()
+    )?;
     let mut node = with_logins(Libra::on(&spark.endpoint())).set("libra.rights", "on");
     for (key, value) in directory.settings() {
         node = node.set(key, value);
@@ -48,7 +63,12 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
         HiveDriver::Hive4.class_path()?,
         HiveDriver::Kyuubi.class_path()?,
     ];
-    run_users("real/thrift/beside_peer.py", &node, &arguments.each_ref().map(String::as_str)).await
+    run_users(
+        "real/thrift/beside_peer.py",
+        &node,
+        &arguments.each_ref().map(String::as_str),
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,12 +10,24 @@ use tokio::time::timeout;
 #[tokio::test]
 async fn each_transport_refuses_a_large_request_before_the_login() -> Result<()> {
     let stub = stub().await?;
-    let node = Libra::on(stub.connection_string()).set("libra.security.authentication", "token").start().await?;
+    let node = Libra::on(stub.connection_string())
+        .set("libra.security.authentication", "token")
+        .start()
+        .await?;
     // Each request announces 2 MiB, which a user may send. The refusal must come after a quarter of it.
     let requests: [(&[u8], &str); 4] = [
-        (b"\x01\0\0\0\x05PLAIN\x05\0\x20\0\0", "more than 65536 bytes"),
-        (b"\x80\x01\0\x01\0\0\0\x0bOpenSession\0\0\0\0\x0b\0\x01\0\x20\0\0", "more than 65536 bytes"),
-        (b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 2097152\r\n\r\n", " 401 "),
+        (
+            b"\x01\0\0\0\x05PLAIN\x05\0\x20\0\0",
+            "more than 65536 bytes",
+        ),
+        (
+            b"\x80\x01\0\x01\0\0\0\x0bOpenSession\0\0\0\0\x0b\0\x01\0\x20\0\0",
+            "more than 65536 bytes",
+        ),
+        (
+            b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 2097152\r\n\r\n",
+            " 401 ",
+        ),
         (b"POST / HTTP/1.1\r\nlong: ", " 431 "),
     ];
     for (beginning, refusal) in requests {
@@ -23,7 +35,10 @@ async fn each_transport_refuses_a_large_request_before_the_login() -> Result<()>
         let (mut reader, mut writer) = connection.split();
         let (request, mut answer) = ([beginning, &vec![b'a'; 512 << 10]].concat(), Vec::new());
         // Both can fail, because the node closes the connection.
-        let _ = timeout(TIME_LIMIT, async { tokio::join!(writer.write_all(&request), reader.read_to_end(&mut answer)) }).await?;
+        let _ = timeout(TIME_LIMIT, async {
+            tokio::join!(writer.write_all(&request), reader.read_to_end(&mut answer))
+        })
+        .await?;
         let answer = answer.escape_ascii().to_string();
         ensure!(answer.contains(refusal), "{refusal}: {answer}");
     }

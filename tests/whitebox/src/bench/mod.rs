@@ -20,9 +20,9 @@ pub mod queue;
 pub mod report;
 pub mod reserves;
 pub mod reuse;
-pub mod thrift;
 pub mod security;
 pub mod spark;
+pub mod thrift;
 
 mod clients;
 mod large;

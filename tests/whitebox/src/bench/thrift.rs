@@ -15,16 +15,35 @@ const MEMORY: &str = "peak memory";
 pub async fn run() -> Result<Report> {
     let mut report = Report::begin("thrift")?;
     let spark = || SparkServer::builder().conf("spark.driver.memory", "3g");
-    let (spark, peer) = tokio::try_join!(spark().with_plugin().start(), spark().thrift_server().start())?;
+    let (spark, peer) = tokio::try_join!(
+        spark().with_plugin().start(),
+        spark().thrift_server().start()
+    )?;
     let libra = Libra::on(&spark.endpoint()).start().await?;
     let mut java = Command::from(HiveDriver::Hive4.java("whitebox/src/bench/Thrift.java")?);
-    java.args([libra.thrift().into(), peer.port().into(), libra.coordinator()?].map(|it| it.to_string()));
+    java.args(
+        [
+            libra.thrift().into(),
+            peer.port().into(),
+            libra.coordinator()?,
+        ]
+        .map(|it| it.to_string()),
+    );
     let ended = java.kill_on_drop(true).output().await?;
-    ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    ensure!(
+        ended.status.success(),
+        "{}",
+        String::from_utf8_lossy(&ended.stderr)
+    );
     for line in String::from_utf8(ended.stdout)?.lines() {
         if let [measure, side, value] = line.split('\t').collect::<Vec<_>>()[..] {
             let side = if side == "peer" { "peer" } else { "libra" };
-            report.next_row(measure, side, value.parse()?, if measure == MEMORY { "MiB" } else { "ms" });
+            report.next_row(
+                measure,
+                side,
+                value.parse()?,
+                if measure == MEMORY { "MiB" } else { "ms" },
+            );
         }
     }
     for measure in ["SELECT 1", "200 statements of 8 clients", "1,000,000 rows"] {
@@ -35,10 +54,20 @@ pub async fn run() -> Result<Report> {
             report.figure(format!("{measure}, {side}"), median, "ms");
             median
         });
-        report.judge(format!("{measure}, ratio"), ours / theirs, "", Goal::AtMost(1.1));
+        report.judge(
+            format!("{measure}, ratio"),
+            ours / theirs,
+            "",
+            Goal::AtMost(1.1),
+        );
     }
     let peaks = report.values(MEMORY, "libra");
     report.figure("peak memory after 1,000,000 rows", peaks[0], "MiB");
-    report.judge("peak memory after 3,000,000 rows, ratio", peaks[1] / peaks[0], "", Goal::AtMost(1.25));
+    report.judge(
+        "peak memory after 3,000,000 rows, ratio",
+        peaks[1] / peaks[0],
+        "",
+        Goal::AtMost(1.25),
+    );
     report.end()
 }

@@ -41,8 +41,8 @@ enum Benchmark {
     Reserves(reserves::Options),
     /// A dashboard with and without the reuse of results, and on Spark's Thrift Server.
     Reuse(reuse::Options),
-/// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
-Thrift,
+    /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
+    Thrift,
     /// Arrow Flight SQL and REST in turn, on one real server.
     Flight(flight::Options),
     /// What others notice of one user who takes all they can get, on the stub.
@@ -97,7 +97,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Cluster(options) => cluster::run(options).boxed_local(),
         Benchmark::Connect(options) => connect::run(options).boxed_local(),
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
-Benchmark::Thrift => thrift::run().boxed_local(),
+        Benchmark::Thrift => thrift::run().boxed_local(),
         Benchmark::Reuse(options) => reuse::run(options).boxed_local(),
         Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
         Benchmark::Flight(options) => flight::run(options).boxed_local(),

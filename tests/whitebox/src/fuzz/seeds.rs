@@ -34,10 +34,22 @@ pub(super) fn settings() -> Vec<Vec<u8>> {
 }
 
 pub(super) fn thrift() -> Vec<Vec<u8>> {
-let request = Fields::new().int(1, 9).bytes(2, "alice").map(4, kind::BINARY, &[("libra.pool", frame(b"etl"))]).structs(5, vec![Fields::new().flag(1, true).long(2, 7)]);
-let call = Fields::new().nested(1, &request).into_message(CALL, "OpenSession", 1);
-let with_sasl = [vec![1], frame(b"PLAIN"), vec![5], frame(b"\0alice\0secret"), frame(&call)];
-vec![call, with_sasl.concat()]
+    let request = Fields::new()
+        .int(1, 9)
+        .bytes(2, "alice")
+        .map(4, kind::BINARY, &[("libra.pool", frame(b"etl"))])
+        .structs(5, vec![Fields::new().flag(1, true).long(2, 7)]);
+    let call = Fields::new()
+        .nested(1, &request)
+        .into_message(CALL, "OpenSession", 1);
+    let with_sasl = [
+        vec![1],
+        frame(b"PLAIN"),
+        vec![5],
+        frame(b"\0alice\0secret"),
+        frame(&call),
+    ];
+    vec![call, with_sasl.concat()]
 }
 
 pub(super) fn allocations() -> Vec<Vec<u8>> {

@@ -30,7 +30,11 @@ pub struct Target {
 
 /// All targets.
 pub static TARGETS: [Target; 14] = [
-Target { name: "thrift", run: fuzz_thrift, seeds: seeds::thrift },
+    Target {
+        name: "thrift",
+        run: fuzz_thrift,
+        seeds: seeds::thrift,
+    },
     Target {
         name: "config_file",
         run: fuzz_config_file,
@@ -166,11 +170,13 @@ fn format_error(loaded: Result<config::Loaded, config::ConfigError>) {
 /// `fairscheduler.xml`.
 /// Reads the bytes as a connection without SASL, and as one with it.
 fn fuzz_thrift(mut bytes: &[u8]) {
-let _ = std::hint::black_box(read_message(&mut &*bytes));
-if read_login(&mut bytes).is_ok() {
-while let Ok(mut frame) = read_frame(&mut bytes) {
-let _ = std::hint::black_box(read_message(&mut frame));
-}}}
+    let _ = std::hint::black_box(read_message(&mut &*bytes));
+    if read_login(&mut bytes).is_ok() {
+        while let Ok(mut frame) = read_frame(&mut bytes) {
+            let _ = std::hint::black_box(read_message(&mut frame));
+        }
+    }
+}
 
 fn fuzz_allocations(bytes: &[u8]) {
     let _ = std::hint::black_box(read_allocations(&String::from_utf8_lossy(bytes)));

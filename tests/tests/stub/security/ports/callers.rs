@@ -115,9 +115,9 @@ pub(crate) struct World {
     /// Numbers of the session and the statement that the same token started over Livy's API.
     pub(crate) livy_session: u64,
     pub(crate) livy_statement: u64,
- thrift_port: u16,
-/// The same for the Thrift port.
-pub(crate) thrift_handles: [Vec<u8>; 2],
+    thrift_port: u16,
+    /// The same for the Thrift port.
+    pub(crate) thrift_handles: [Vec<u8>; 2],
 }
 
 impl World {
@@ -140,7 +140,8 @@ impl World {
             livy_port: node.livy(),
             livy_session: 0,
             livy_statement: 0,
- thrift_port: node.thrift(), thrift_handles: Default::default(),
+            thrift_port: node.thrift(),
+            thrift_handles: Default::default(),
         };
         until_some("the bootstrap token to count", TIME_LIMIT, || async {
             Ok(world
@@ -214,9 +215,19 @@ impl World {
         let code = r#"{"code": "SELECT 1"}"#;
         self.livy_statement = self.create_over_livy(&statements, code).await?;
 
-let session = thrift::identifier(&self.ask_thrift(Caller::Expired, "OpenSession", &[]).await?.bytes().await?)?;
-let operation = self.ask_thrift(Caller::Expired, "ExecuteStatement", &session).await?.bytes().await?;
-self.thrift_handles = [session, thrift::identifier(&operation)?];
+        let session = thrift::identifier(
+            &self
+                .ask_thrift(Caller::Expired, "OpenSession", &[])
+                .await?
+                .bytes()
+                .await?,
+        )?;
+        let operation = self
+            .ask_thrift(Caller::Expired, "ExecuteStatement", &session)
+            .await?
+            .bytes()
+            .await?;
+        self.thrift_handles = [session, thrift::identifier(&operation)?];
 
         let mut spark = SparkConnectServiceClient::new(self.channels[1].clone());
         let execute =
@@ -309,13 +320,25 @@ self.thrift_handles = [session, thrift::identifier(&operation)?];
     pub(crate) async fn ask(&self, caller: Caller, request: &Request) -> Result<Answer> {
         match request {
             Request::Rest(line, body) => self.ask_rest(caller, line, body).await,
-Request::Thrift(method, identifier) => {
-let response = self.ask_thrift(caller, method, identifier).await?;
-let text = format!("{} {}", response.status(), response.bytes().await?.escape_ascii());
-let signs = [("401 Unauthorized", '?'), ("(unauthenticated)", '?'), ("(forbidden)", '-'), ("not-found)", '0')];
-let kind = signs.iter().find(|it| text.contains(it.0)).map_or('+', |it| it.1);
-Ok(Answer { kind, text })
-}
+            Request::Thrift(method, identifier) => {
+                let response = self.ask_thrift(caller, method, identifier).await?;
+                let text = format!(
+                    "{} {}",
+                    response.status(),
+                    response.bytes().await?.escape_ascii()
+                );
+                let signs = [
+                    ("401 Unauthorized", '?'),
+                    ("(unauthenticated)", '?'),
+                    ("(forbidden)", '-'),
+                    ("not-found)", '0'),
+                ];
+                let kind = signs
+                    .iter()
+                    .find(|it| text.contains(it.0))
+                    .map_or('+', |it| it.1);
+                Ok(Answer { kind, text })
+            }
             Request::Grpc(port, path, message) => {
                 let channels = if caller == Caller::Node {
                     &self.node_channels
@@ -331,11 +354,24 @@ Ok(Answer { kind, text })
         }
     }
 
-async fn ask_thrift(&self, caller: Caller, method: &str, identifier: &[u8]) -> Result<reqwest::Response> {
-let scheme = if caller == Caller::Node { "https" } else { "http" };
-let url = format!("{scheme}://127.0.0.1:{}/", self.thrift_port);
-Ok(self.rest(caller, Method::POST, &url).body(thrift::call(method, identifier)).send().await?)
-}
+    async fn ask_thrift(
+        &self,
+        caller: Caller,
+        method: &str,
+        identifier: &[u8],
+    ) -> Result<reqwest::Response> {
+        let scheme = if caller == Caller::Node {
+            "https"
+        } else {
+            "http"
+        };
+        let url = format!("{scheme}://127.0.0.1:{}/", self.thrift_port);
+        Ok(self
+            .rest(caller, Method::POST, &url)
+            .body(thrift::call(method, identifier))
+            .send()
+            .await?)
+    }
 
     async fn ask_rest(&self, caller: Caller, line: &str, body: &str) -> Result<Answer> {
         let name = caller.name();

@@ -19,7 +19,7 @@ pub(super) async fn operations(world: &World) -> Result<BTreeSet<String>> {
     known.extend(admin_operations()?);
     known.extend(connect_operations()?);
     known.extend(flight::operations());
-known.extend(thrift_operations()?);
+    known.extend(thrift_operations()?);
     ensure!(known.len() > 100, "{known:?}");
     Ok(known)
 }
@@ -97,7 +97,9 @@ fn admin_operations() -> Result<BTreeSet<String>> {
 
 fn thrift_operations() -> Result<BTreeSet<String>> {
     let text = std::fs::read_to_string(Path::new(COORDINATOR).join("ports/thrift/src/methods.rs"))?;
-    let arms = text.lines().filter_map(|line| line.split_once(" => |call|"));
+    let arms = text
+        .lines()
+        .filter_map(|line| line.split_once(" => |call|"));
     let names = arms.flat_map(|(names, _)| names.split('"').skip(1).step_by(2));
     let operations: BTreeSet<_> = names.map(|name| format!("Thrift/{name}")).collect();
     ensure!(operations.len() >= 19, "{operations:?}");

@@ -176,7 +176,7 @@ fn audited_request(request: &Request, caller: Caller) -> String {
             format!("admin/{}", method.to_lowercase())
         }
         Request::Grpc(_, path, _) => path.to_lowercase(),
- Request::Thrift(method, _) => format!("thrift/{method}").to_lowercase(),
+        Request::Thrift(method, _) => format!("thrift/{method}").to_lowercase(),
     }
 }
 

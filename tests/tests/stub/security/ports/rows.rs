@@ -41,7 +41,7 @@ pub(super) fn all(world: &World) -> Vec<Row> {
     rows.extend(admin(&world.job));
     rows.extend(connect());
     rows.extend(flight::rows(&world.job));
-rows.extend(thrift::rows(&world.thrift_handles));
+    rows.extend(thrift::rows(&world.thrift_handles));
     rows
 }
 

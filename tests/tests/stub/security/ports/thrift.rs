@@ -16,11 +16,16 @@ pub(super) fn rows([session, operation]: &[Vec<u8>; 2]) -> Vec<Row> {
         right,
         request: Request::Thrift(method.to_owned(), identifier.to_vec()),
     };
-    let on_operation = "GetOperationStatus GetResultSetMetadata FetchResults CancelOperation CloseOperation";
+    let on_operation =
+        "GetOperationStatus GetResultSetMetadata FetchResults CancelOperation CloseOperation";
     let on_session = "GetInfo SetClientInfo ExecuteStatement GetTypeInfo GetCatalogs GetSchemas GetTables GetTableTypes \
                       GetColumns GetFunctions GetPrimaryKeys GetCrossReference CloseSession";
     let mut rows = vec![row("OpenSession", RUN, session)];
-    rows.extend(on_operation.split(' ').map(|it| row(it, OPERATION, operation)));
+    rows.extend(
+        on_operation
+            .split(' ')
+            .map(|it| row(it, OPERATION, operation)),
+    );
     rows.extend(on_session.split(' ').map(|it| row(it, SESSION, session)));
     rows
 }
@@ -29,11 +34,23 @@ pub(super) fn rows([session, operation]: &[Vec<u8>; 2]) -> Vec<Row> {
 pub(super) fn call(method: &str, identifier: &[u8]) -> Vec<u8> {
     let name = [&method.len().to_be_bytes()[4..], method.as_bytes()].concat();
     let three_structs = b"\x0c\0\x01".repeat(3);
-    [&b"\x80\x01\0\x01"[..], &name, &[0; 4], &three_structs, identifier, b"\0\0\x0b\0\x02\0\0\0\x08SELECT 1\0\0"].concat()
+    [
+        &b"\x80\x01\0\x01"[..],
+        &name,
+        &[0; 4],
+        &three_structs,
+        identifier,
+        b"\0\0\x0b\0\x02\0\0\0\x08SELECT 1\0\0",
+    ]
+    .concat()
 }
 
 /// The two fields of the identifier in the handle of an answer.
 pub(super) fn identifier(answer: &[u8]) -> Result<Vec<u8>> {
-    let found = answer.windows(46).find(|it| it.starts_with(b"\x0b\0\x01\0\0\0\x10"));
-    Ok(found.with_context(|| format!("no handle in {}", answer.escape_ascii()))?.to_vec())
+    let found = answer
+        .windows(46)
+        .find(|it| it.starts_with(b"\x0b\0\x01\0\0\0\x10"));
+    Ok(found
+        .with_context(|| format!("no handle in {}", answer.escape_ascii()))?
+        .to_vec())
 }
