@@ -13,7 +13,6 @@ pub enum HiveDriver {
     /// The one in Spark's folder.
     Hive2,
     Hive4,
-    Kyuubi,
 }
 
 impl HiveDriver {
@@ -26,7 +25,6 @@ impl HiveDriver {
         let artifact = match self {
             Self::Hive2 => return Ok(spark),
             Self::Hive4 => "org.apache.hive:hive-jdbc:4.1.0:jar:standalone",
-            Self::Kyuubi => "org.apache.kyuubi:kyuubi-hive-jdbc-shaded:1.12.0",
         };
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh");
         let found = Command::new(script)

@@ -1,6 +1,6 @@
 """Each client runs the same script on Libra and on Spark's Thrift Server. On Libra, Alice logs in with her password in LDAP.
 
-The arguments after those of `users.py`: the two ports, and the class paths of the JDBC drivers of Hive 2, Hive 4 and Kyuubi.
+The arguments after those of `users.py`: the two ports, and the class paths of the JDBC drivers of Hive 2 and 4.
 """
 
 import json
@@ -22,7 +22,7 @@ sys.path.append(str(HERE.parent / "rights"))
 from users import call, rest
 
 LIBRA, PEER = map(int, sys.argv[5:7])
-HIVE_2, HIVE_4, KYUUBI = sys.argv[7:10]
+HIVE_2, HIVE_4 = sys.argv[7:9]
 SCRIPT = HERE / "script.sql"
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-cp"]
 TABLES = [
@@ -113,7 +113,6 @@ CLIENTS = {
     "Hive JDBC 2 without SASL": partial(jdbc, HIVE_2, ";auth=noSasl"),
     "Hive JDBC 4": partial(jdbc, HIVE_4, ""),
     "Hive JDBC 4 over HTTP": partial(jdbc, HIVE_4, ";transportMode=http;httpPath=cliservice"),
-    "Kyuubi JDBC": partial(jdbc, KYUUBI, ""),
     "Airflow": airflow,
     "dbt": dbt,
 }

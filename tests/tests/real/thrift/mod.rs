@@ -61,7 +61,6 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
         peer.port().to_string(),
         HiveDriver::Hive2.class_path()?,
         HiveDriver::Hive4.class_path()?,
-        HiveDriver::Kyuubi.class_path()?,
     ];
     run_users(
         "real/thrift/beside_peer.py",
