@@ -22,6 +22,14 @@ pub(super) fn counts_as_client(session: &SessionRecord) -> bool {
         || session.mode() == Mode::Shared && is_user_default(&session.session_id)
 }
 
+/// Thrift clients open many short sessions. So these count towards `limits.client-sessions` in ISOLATED mode too.
+pub(super) fn is_of_thrift(session: &SessionRecord) -> bool {
+    session
+        .client
+        .as_ref()
+        .is_some_and(|it| it.thrift.is_some())
+}
+
 impl Registry {
     /// The value of `session.default`. Unspecified if nobody has chosen one, and in ISOLATED mode.
     pub fn default_session(&self) -> DefaultSession {

@@ -12,7 +12,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
-use super::default_sessions::counts_as_client;
+use super::default_sessions::{counts_as_client, is_of_thrift};
 use super::indexes::SessionJobs;
 use super::records::{MAX_INLINE_BYTES, forwarded_key, holds_slot};
 use super::state::Registry;
@@ -214,10 +214,15 @@ impl Registry {
         sessions.map(|(_, session)| session.as_ref())
     }
 
-    /// Number of sessions that accept statements. [`Registry::max_live_sessions`] limits this number.
+    /// Number of sessions that accept statements. [`Registry::max_live_sessions`] limits this number. In ISOLATED mode
+    /// it leaves out the sessions of Thrift clients, which have another limit.
     pub fn live_session_count(&self) -> usize {
         let closing = self.index.closing_sessions as usize;
-        self.index.live_sessions.len().saturating_sub(closing)
+        let live = self.index.live_sessions.len().saturating_sub(closing);
+        if self.settings().is_some_and(|it| it.mode() == Mode::Shared) {
+            return live;
+        }
+        live.saturating_sub(self.live_sessions().filter(|it| is_of_thrift(it)).count())
     }
 
     /// Maximum of [`Registry::live_session_count`]. In SHARED mode, this is the limit for sessions of clients, plus

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
-use super::default_sessions::counts_as_client;
+use super::default_sessions::{counts_as_client, is_of_thrift};
 use super::records::{SHARED_SESSION, is_streaming, text_bytes};
 use super::state::Registry;
 
@@ -85,7 +85,10 @@ impl Registry {
             return Some(session.last_activity_ms);
         }
         let shared = session.mode() == Mode::Shared && session.session_id == SHARED_SESSION;
-        let may_time_out = !shared && session.idle_timeout_ms != 0;
+        // The end of an application would end the Thrift sessions in it.
+        let is_host = !session.application_id.is_empty()
+            && self.live_sessions_at(&session.endpoint).any(is_of_thrift);
+        let may_time_out = !shared && !is_host && session.idle_timeout_ms != 0;
         may_time_out.then(|| {
             session
                 .last_activity_ms

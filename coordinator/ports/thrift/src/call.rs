@@ -20,6 +20,8 @@ use crate::pages::Readers;
 pub(crate) const LEADER_WAIT: Duration = Duration::from_secs(30);
 pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(50);
 
+const LOGIN: &str = "login";
+
 /// The Thrift service of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Thrift {
@@ -65,7 +67,8 @@ impl Thrift {
         }
     }
 
-    /// Checks the sender's credential. That needs a leader, so this waits for one.
+    /// Checks the sender's credential. That needs a leader, so this waits for one. It also waits for the LDAP directory,
+    /// because a client takes a failed poll for a failed statement.
     pub(crate) async fn authenticate(&self, method: &str, sender: &Sender) -> Access {
         let until = Instant::now() + LEADER_WAIT;
         let certificate = sender.peer.user();
@@ -80,6 +83,7 @@ impl Thrift {
             authorization,
             certificate,
         };
+        let is_new_client = method == LOGIN && sender.sessions.is_some();
         loop {
             let access = self
                 .front
@@ -89,10 +93,10 @@ impl Thrift {
                     credentials.clone(),
                 )
                 .await;
-            if !access
-                .caller_for_statement()
-                .is_err_and(|it| it.code == ErrorCode::NoLeader)
-                || Instant::now() >= until
+            if !access.caller_for_statement().is_err_and(|it| {
+                it.code == ErrorCode::NoLeader
+                    || it.code == ErrorCode::NoIdentityProvider && !is_new_client
+            }) || Instant::now() >= until
             {
                 return access;
             }
@@ -102,7 +106,7 @@ impl Thrift {
 
     /// Checks that the sender may make any call at all. Transports do this before they read a large request.
     pub(crate) async fn log_in(&self, sender: &Sender) -> Result<Access, ServiceError> {
-        let access = self.authenticate("login", sender).await;
+        let access = self.authenticate(LOGIN, sender).await;
         access
             .caller_for_statement()
             .inspect_err(|error| access.record_error(error))?;

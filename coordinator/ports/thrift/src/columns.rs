@@ -12,6 +12,8 @@ use crate::codec::{Fields, frame, kind, length};
 /// The `TTypeId` of strings, and of the types that Hive lacks.
 const STRING: i32 = 7;
 const DECIMAL: i32 = 15;
+const VARCHAR: i32 = 18;
+const CHAR: i32 = 19;
 
 /// The `TTypeId` for a type in Spark's DDL.
 fn type_id(ddl: &str) -> i32 {
@@ -32,6 +34,8 @@ fn type_id(ddl: &str) -> i32 {
         ("decimal", _) => DECIMAL,
         ("void", _) => 16,
         ("date", _) => 17,
+        ("varchar", _) => VARCHAR,
+        ("char", _) => CHAR,
         ("interval", Some("year" | "month")) => 20,
         ("interval", Some(_)) => 21,
         _ => STRING,
@@ -64,10 +68,15 @@ pub(crate) fn schema(columns: &[Column]) -> Fields {
     let named = named.chain(columns.is_empty().then_some(("Result", "string")));
     let described = named.zip(1..).map(|((name, ddl), position)| {
         let mut entry = Fields::new().int(1, type_id(ddl));
-        if type_id(ddl) == DECIMAL {
+        let names: &[&str] = match type_id(ddl) {
+            DECIMAL => &["precision", "scale"],
+            VARCHAR | CHAR => &["characterMaximumLength"],
+            _ => &[],
+        };
+        if !names.is_empty() {
             let numbers = ddl.split(['(', ',', ')']).filter_map(|it| it.parse().ok());
             let numbers = numbers.map(|it| Fields::new().int(1, it).into_struct());
-            let qualifiers: Vec<_> = ["precision", "scale"].into_iter().zip(numbers).collect();
+            let qualifiers: Vec<_> = names.iter().copied().zip(numbers).collect();
             entry = entry.nested(2, &Fields::new().map(1, kind::STRUCT, &qualifiers));
         }
         let description = Fields::new().structs(1, vec![Fields::new().nested(1, &entry)]);

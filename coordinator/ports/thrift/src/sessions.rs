@@ -233,11 +233,6 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
     let pool = POOL_KEYS.iter().find_map(|key| given.get(*key).cloned());
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
-        // Clients open many short sessions. So those of one user share a Spark application, if Libra launches any.
-        host: "thrift"
-            .parse()
-            .ok()
-            .filter(|_| service.config().launches()),
         pool: pool.unwrap_or_else(|| service.default_pool(&caller)),
         conf,
         thrift: Some(ThriftSession {
@@ -361,6 +356,7 @@ pub(crate) fn close_abandoned(service: &Service, sender: &Sender) {
                     .with_leader_deadline(Instant::now() + LEADER_WAIT);
                 match close_unless_it_writes(&service, &caller, handle, &connection).await {
                     Ok(false) => {}
+                    Err(error) if error.code == ErrorCode::NoLeader => {}
                     Ok(true) => return,
                     Err(error) => {
                         return tracing::debug!(%error, "the session of a client that left is not closed");

@@ -80,7 +80,7 @@ pub fn waits_for(application: &ApplicationRecord) -> &str {
 }
 
 /// Whether Spark reads this setting of a session only when the session's application is launched.
-fn is_launch_key(key: &str) -> bool {
+pub(crate) fn is_launch_key(key: &str) -> bool {
     key.starts_with("spark.") && (is_fixed_conf(key) || !key.starts_with("spark.sql."))
 }
 

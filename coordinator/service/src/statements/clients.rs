@@ -19,6 +19,7 @@ use uuid::Uuid;
 
 use crate::sessions::conf::check_conf;
 use crate::sessions::names::session_id_of;
+use crate::sessions::thrift::host_of_thrift_session;
 use crate::statements::tags::check_tags;
 use crate::{Caller, ErrorCode, NewSession, Service, ServiceError};
 
@@ -180,8 +181,15 @@ impl Service {
         self.check_catalog_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, new.conf, idle, true)?;
-        if let Some(host) = new.host.filter(|_| !is_shared) {
-            create.endpoint = self.endpoint_of_host(caller, &host).await?;
+        let host = if new.thrift.is_some() && self.launches() {
+            Some(host_of_thrift_session(&mut create.conf)?)
+        } else {
+            new.host
+                .filter(|_| !is_shared)
+                .map(|host| (host, BTreeMap::new()))
+        };
+        if let Some((host, conf)) = host {
+            create.endpoint = self.endpoint_of_host(caller, &host, conf).await?;
             create.application = None;
         }
         let parent = new.clone_of.and_then(|id| self.client_session(&id));
@@ -237,11 +245,12 @@ impl Service {
         &self,
         caller: &Caller,
         host: &SessionId,
+        conf: BTreeMap<String, String>,
     ) -> Result<String, ServiceError> {
         let id = self.resolve_own_session(caller, host);
         let new = NewSession {
             id: Some(host.clone()),
-            conf: self.earlier_conf(&id).unwrap_or_default(),
+            conf: self.earlier_conf(&id).unwrap_or(conf),
             timeout_minutes: None,
             idempotency_key: String::new(),
             body_hash: Vec::new(),
@@ -249,6 +258,7 @@ impl Service {
         match self.create_session(caller, new).await {
             Ok(session) => Ok(session.record.endpoint),
             Err(error) if error.code == ErrorCode::SessionTaken => {
+                self.touch_client_session(&id).await;
                 let found = self.client_session(&id);
                 let found = found.filter(|found| caller.owns(&found.user));
                 found

@@ -291,7 +291,11 @@ fn server_lost(reason: &str) -> End {
 
 /// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
 fn may_run_again(statement: &StatementRecord) -> bool {
-    only_reads(statement) && !statement.has_run_again && !has_intent(statement)
+    // A Thrift client that has got rows of the first run must not go on with those of a second one.
+    only_reads(statement)
+        && statement.cursor.is_none()
+        && !statement.has_run_again
+        && !has_intent(statement)
 }
 
 fn only_reads(statement: &StatementRecord) -> bool {

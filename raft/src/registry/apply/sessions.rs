@@ -11,6 +11,7 @@ use libra_proto::types::{ErrorClass, JobId, SessionId};
 use super::ends::End;
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed, stale};
+use crate::registry::default_sessions::is_of_thrift;
 use crate::registry::default_sessions::is_user_default;
 use crate::registry::error::reject;
 use crate::registry::indexes::Target;
@@ -90,7 +91,7 @@ impl Step<'_> {
         {
             return Err(reject(RejectionCode::SessionTaken, id));
         }
-        if !shared {
+        if !shared && !is_for_thrift(command) {
             self.check_sessions(command, settings.max_sessions)?;
         }
         match &command.application {
@@ -125,12 +126,13 @@ impl Step<'_> {
         };
         self.check_limit(&need, || {
             let live = self.registry.live_sessions();
-            live.filter(|session| session.user == user).count() as u64
+            live.filter(|session| session.user == user && !is_of_thrift(session))
+                .count() as u64
         })
     }
 
     /// Refuses the command if the limit of client sessions in SHARED mode is reached, and no abandoned session can make
-    /// room. In ISOLATED mode, the limit of all sessions applies instead.
+    /// room. In ISOLATED mode, the limit of all sessions applies instead, except for Thrift clients.
     fn check_client_sessions(&self, command: &CreateSession) -> Result<(), Rejection> {
         match self.need_client_session(command) {
             Err(refusal) if self.replaceable_client(command, &refusal).is_none() => Err(refusal),
@@ -140,7 +142,7 @@ impl Step<'_> {
 
     fn need_client_session(&self, command: &CreateSession) -> Result<(), Rejection> {
         let settings = self.settings()?;
-        if settings.mode() != Mode::Shared {
+        if settings.mode() != Mode::Shared && !is_for_thrift(command) {
             return Ok(());
         }
         let user = command.user.as_str();
@@ -579,4 +581,11 @@ pub(super) fn replace_spark_session(
     });
     let excess = session.resets.len().saturating_sub(MAX_RESETS);
     session.resets.drain(..excess);
+}
+
+fn is_for_thrift(command: &CreateSession) -> bool {
+    command
+        .client
+        .as_ref()
+        .is_some_and(|it| it.thrift.is_some())
 }

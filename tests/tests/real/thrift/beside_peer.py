@@ -34,6 +34,10 @@ TABLES = [
 ]
 # Where the peer is wrong: a pattern for the name of an answer, and one for Libra's answer. `thrift.md` lists them.
 PEER_IS_WRONG = {
+    "COLLATE": r"'a',\)|, a\]",
+    "parse_json": r'\{"a":\[1,null\]\}|^$',
+    "^CREATE OR REPLACE": r"^\(\[\], \[\('Result'",
+    "^get.*_CAT": "spark_catalog",
 }
 
 
@@ -79,7 +83,7 @@ def jdbc(class_path, transport, port):
 
 
 def beeline(port):
-    statements = [it for it in SCRIPT.read_text().split(";\n")[:-3] if "parse_json" not in it]
+    statements = [it for it in SCRIPT.read_text().split(";\n")[:-3] if not re.search("parse_json|COLLATE", it)]
     options = ["-u", f"jdbc:hive2://127.0.0.1:{port}/sales", "-n", "alice", "-p", "alice-password", "--outputformat=tsv2"]
     printed = run(*JAVA, HIVE_2, "org.apache.hive.beeline.BeeLine", *options, *(it for sql in statements for it in ("-e", sql)))
     return {f"line {number}": line for number, line in enumerate(printed.splitlines())}

@@ -35,6 +35,7 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
         SparkServer::builder()
             .conf("spark.sql.catalogImplementation", "hive")
             .conf("spark.sql.session.timeZone", "Asia/Kolkata")
+            .conf("spark.sql.catalog.unusable", "org.example.Missing")
             .conf("spark.sql.timeType.enabled", "true")
             .conf(
                 "spark.sql.catalog.other",
@@ -66,6 +67,27 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
         "real/thrift/beside_peer.py",
         &node,
         &arguments.each_ref().map(String::as_str),
+    )
+    .await
+}
+
+#[tokio::test]
+async fn long_real_the_sessions_of_a_user_share_an_application() -> Result<()> {
+    let node = with_logins(Libra::on("sc://127.0.0.1:1"))
+        .set("libra.session.mode", "ISOLATED")
+        .set("libra.session.max-sessions", 4)
+        .set("libra.session.timeout-minutes", 0.5)
+        .set("spark.launch.master", "local[2]")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.standby", 0)
+        .env("SPARK_LOCAL_IP", "127.0.0.1")
+        .start()
+        .await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    run_users(
+        "real/thrift/application.py",
+        &node,
+        &[&tokens, &node.thrift().to_string()],
     )
     .await
 }

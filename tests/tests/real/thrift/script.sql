@@ -4,7 +4,8 @@ SELECT DATE'2026-01-02', DATE'0001-01-01', TIMESTAMP'2026-01-02 03:04:05.12Z', T
 SELECT array('a"b', NULL), map('k', DATE'2026-01-02', 'a', NULL), named_struct('a', 1.50, 'b', array(1e10D, 1e-4D, 100D), 'c', NULL), array();
 SELECT array(TIMESTAMP'2026-01-02 03:04:05'), array(X'41'), array(0.1F), map(2, array(true), 10, NULL), array(INTERVAL '1' DAY), array(INTERVAL '14' MONTH);
 SELECT INTERVAL '1-2' YEAR TO MONTH, INTERVAL '-1' MONTH, INTERVAL '1 2:3:4.5' DAY TO SECOND, INTERVAL '-90' MINUTE;
-SELECT make_interval(1, 2, 0, 3, 4, 5, 6.5), CAST('a' AS VARCHAR(3)), 'a' COLLATE UTF8_LCASE, 1 AS twice, 2 AS twice;
+SELECT make_interval(1, 2, 0, 3, 4, 5, 6.5), CAST('a' AS VARCHAR(3)), 1 AS twice, 2 AS twice;
+SELECT 'a' COLLATE UTF8_LCASE;
 SELECT TIME'03:04:05.5';
 SELECT ST_GeomFromWKB(X'0101000000000000000000F03F0000000000000040');
 SELECT parse_json('{"a": [1, null]}');

@@ -2,8 +2,10 @@ package org.libra.spark.metadata;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.Callable;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.commons.io.FilenameUtils;
@@ -23,6 +25,8 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.protocol.Listing;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -33,6 +37,7 @@ import scala.jdk.javaapi.CollectionConverters;
 final class CatalogSearch {
   static final String SESSION_CATALOG = "spark_catalog";
 
+  private static final Logger LOG = LoggerFactory.getLogger(CatalogSearch.class);
   private static final Pattern CATALOG_SETTING = Pattern.compile("spark[.]sql[.]catalog[.]([^.]+)");
 
   /** An escaped character, or a wildcard. impyla sends {@code .*} in place of {@code %}. */
@@ -99,10 +104,17 @@ final class CatalogSearch {
     List<Schema> schemas = new ArrayList<>();
     for (String catalog : catalogs()) {
       Set<String> names = new TreeSet<>();
-      if (plugin(catalog) instanceof SupportsNamespaces namespaces) {
-        for (String[] name : namespaces.listNamespaces()) {
-          names.add(name[0]);
+      try {
+        if (plugin(catalog) instanceof SupportsNamespaces namespaces) {
+          for (String[] name : namespaces.listNamespaces()) {
+            names.add(name[0]);
+          }
         }
+      } catch (Exception error) {
+        if (catalog.equals(SESSION_CATALOG) || catalogs().size() == 1) {
+          throw error;
+        }
+        LOG.warn("The list of all catalogs leaves out {}: {}", catalog, error.toString());
       }
       if (catalog.equals(SESSION_CATALOG)) {
         names.add(sessionCatalog.globalTempDatabase());
@@ -148,15 +160,24 @@ final class CatalogSearch {
   }
 
   /** Delta keeps the columns of a table in its log, and a view of Iceberg must be analyzed. */
-  StructType columnsOf(Relation relation) throws AnalysisException {
+  StructType columnsOf(Relation relation) {
     if (!relation.columns().isEmpty() || relation.schema().name() == null) {
       return relation.columns();
     }
+    String name = relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name());
     return relation.isView()
-        ? session
-            .table(relation.schema().inSql() + "." + QuotingUtils.quoteIdentifier(relation.name()))
-            .schema()
+        ? details(name, () -> session.table(name).schema()).orElseGet(StructType::new)
         : load(relation.schema(), relation.name()).columns();
+  }
+
+  /** One table that is broken, or has just been dropped, must not hide all others. */
+  private static <T> Optional<T> details(String name, Callable<T> load) {
+    try {
+      return Optional.of(load.call());
+    } catch (Exception error) {
+      LOG.warn("{} is listed without its columns: {}", name, error.toString());
+      return Optional.empty();
+    }
   }
 
   private void addOfOtherCatalog(Schema schema, List<Relation> found) throws AnalysisException {
@@ -174,13 +195,18 @@ final class CatalogSearch {
     }
   }
 
-  private Relation load(Schema schema, String name) throws AnalysisException {
-    Table table =
-        ((TableCatalog) plugin(schema.catalog()))
-            .loadTable(Identifier.of(new String[] {schema.name()}, name));
-    String comment = table.properties().getOrDefault(TableCatalog.PROP_COMMENT, "");
+  private Relation load(Schema schema, String name) {
+    TableCatalog catalog = (TableCatalog) plugin(schema.catalog());
+    Optional<Table> table =
+        details(name, () -> catalog.loadTable(Identifier.of(new String[] {schema.name()}, name)));
     return new Relation(
-        schema, name, false, comment, CatalogV2Util.v2ColumnsToStructType(table.columns()));
+        schema,
+        name,
+        false,
+        table.map(it -> it.properties().get(TableCatalog.PROP_COMMENT)).orElse(""),
+        table
+            .map(it -> CatalogV2Util.v2ColumnsToStructType(it.columns()))
+            .orElseGet(StructType::new));
   }
 
   private static Relation relation(Schema schema, CatalogTable table) {

@@ -13,6 +13,7 @@ import org.apache.spark.sql.catalyst.plans.logical.ShowViews;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.command.RunnableCommand;
@@ -105,6 +106,7 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
   }
 
   private boolean isVisible(CatalogPlugin catalog, Identifier table) {
-    return new RequiredRights(session, Grants.current()).allow(catalog, table, ANY);
+    boolean isTemporary = table.namespace().length == 0 && CatalogV2Util.isSessionCatalog(catalog);
+    return isTemporary || new RequiredRights(session, Grants.current()).allow(catalog, table, ANY);
   }
 }
