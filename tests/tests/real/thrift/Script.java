@@ -36,9 +36,11 @@ class Script {
       rows.beforeFirst();
       show("beforeFirst", () -> rows);
       statement.setQueryTimeout(1);
-      String slow = "SELECT max(md5(string(id))) FROM range(0, 1000000000, 1, 1)";
+      String slow = "SELECT max(md5(repeat(string(id), 99999))) FROM range(0, 40000, 1, 400)";
       show("setQueryTimeout", () -> statement.executeQuery(slow));
     }
+    // A thread of the driver can keep Java running.
+    System.exit(0);
   }
 
   private static void showMetadata(DatabaseMetaData all) {

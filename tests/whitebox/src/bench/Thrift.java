@@ -33,6 +33,7 @@ class Thrift {
     printPeakMemory(arguments[2]);
     inTurns("3,000,000 rows", sides.subList(0, 1), 1, it -> readRows(it.get(0), 3_000_000));
     printPeakMemory(arguments[2]);
+    System.exit(0);
   }
 
   private static Side connect(String name, String port) throws SQLException {
