@@ -5,7 +5,6 @@ pub(crate) mod default_session;
 pub(crate) mod losses;
 pub(crate) mod moves;
 pub(crate) mod names;
-pub(crate) mod thrift;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -19,7 +19,8 @@ use uuid::Uuid;
 
 use crate::sessions::conf::check_conf;
 use crate::sessions::names::session_id_of;
-use crate::sessions::thrift::host_of_thrift_session;
+use crate::spark::applications::is_launch_key;
+use crate::statements::canonical::body_hash;
 use crate::statements::tags::check_tags;
 use crate::{Caller, ErrorCode, NewSession, Service, ServiceError};
 
@@ -108,6 +109,20 @@ impl InterruptTarget {
 pub fn client_session_id(user: &UserName, spark_session_id: &str) -> Option<SessionId> {
     let uuid = Uuid::parse_str(spark_session_id).ok()?;
     session_id_of(user, &uuid.to_string())
+}
+
+/// Takes the settings for the launch out of `conf`, and returns them with the name of the session that owns the
+/// application. Clients open many short sessions, so those of one user share an application if these settings are equal.
+fn host_of_thrift_session(
+    conf: &mut BTreeMap<String, String>,
+) -> Result<(SessionId, BTreeMap<String, String>), ServiceError> {
+    let for_launch: BTreeMap<_, _> = conf.extract_if(.., |key, _| is_launch_key(key)).collect();
+    let hash = body_hash(&serde_json::json!(for_launch));
+    let name = format!(
+        "thrift-{:08x}",
+        hash.first_chunk().map_or(0, |it| u32::from_be_bytes(*it))
+    );
+    Ok((name.parse().map_err(ServiceError::internal)?, for_launch))
 }
 
 impl Service {

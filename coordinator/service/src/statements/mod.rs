@@ -7,6 +7,7 @@ pub(crate) mod profile;
 pub(crate) mod reuse;
 pub(crate) mod submit;
 pub(crate) mod tags;
+mod thrift;
 pub(crate) mod usage;
 pub(crate) mod waiting;
 

@@ -1,34 +1,17 @@
 //! Use cases for Thrift clients. Their sessions and cursors are in the registry, so that every node can answer their calls.
 
-use std::collections::BTreeMap;
-
 use libra_proto::registry::{Cursor, MoveCursor, SessionRecord, TouchSession, applied, command};
 use libra_proto::types::{SessionId, THRIFT_LEVEL};
 use libra_raft::registry::Registry;
 use uuid::Uuid;
 
-use crate::spark::applications::is_launch_key;
 use crate::{
-    Caller, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot, body_hash,
+    Caller, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot,
     client_session_id,
 };
 
 /// A Thrift client does not ask again. So its call waits several times for a Spark application that is being launched.
 const MAX_OPEN_WAITS: usize = 6;
-
-/// Takes the settings for the launch out of `conf`, and returns them with the name of the session that owns the
-/// application. Clients open many short sessions, so those of one user share an application if these settings are equal.
-pub(crate) fn host_of_thrift_session(
-    conf: &mut BTreeMap<String, String>,
-) -> Result<(SessionId, BTreeMap<String, String>), ServiceError> {
-    let for_launch: BTreeMap<_, _> = conf.extract_if(.., |key, _| is_launch_key(key)).collect();
-    let hash = body_hash(&serde_json::json!(for_launch));
-    let name = format!(
-        "thrift-{:08x}",
-        hash.first_chunk().map_or(0, |it| u32::from_be_bytes(*it))
-    );
-    Ok((name.parse().map_err(ServiceError::internal)?, for_launch))
-}
 
 impl Service {
     /// Opens the session of a Thrift client. `handle` finds it later.
