@@ -168,7 +168,7 @@ def what_can_change_by_itself_is_refused():
         ("(SELECT unix_timestamp())", "current_timestamp()"),
         ("aes_encrypt('a', '0123456789abcdef')", "aes_encrypt()"),
         ("reflect('java.lang.System', 'nanoTime')", "reflect()"),
-        ("'now' BETWEEN TIMESTAMP'2020-01-01' AND TIMESTAMP'2030-01-01'", "present time"),
+        ("'now' > TIMESTAMP'2020-01-01'", "present time"),
         ("to_timestamp('now')", "present time"),
         ("timestamp(nvl('now', ''))", "present time"),
     ]:

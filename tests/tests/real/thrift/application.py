@@ -20,7 +20,7 @@ def value(cursor, sql):
 
 cursors = [connect("alice") for _ in range(6)]
 (application,) = {value(it, "SET spark.app.id") for it in cursors}
-assert value(cursors[0], "SELECT max(spark_partition_id()) FROM range(100)") == 6
+assert value(cursors[0], "SELECT max(part) FROM (SELECT spark_partition_id() AS part FROM range(100))") == 6
 value(cursors[0], "SELECT reflect('java.lang.Thread', 'sleep', 40000L)")
 assert value(cursors[0], "SET spark.app.id") == application
 assert value(connect("bob"), "SET spark.app.id") != application

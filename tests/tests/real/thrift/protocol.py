@@ -17,7 +17,7 @@ sys.path.append(str(Path(__file__).parents[1] / "rights"))
 from users import TOKENS, call
 
 PORT, CA = int(sys.argv[5]), sys.argv[6]
-SLOW = "SELECT count(reflect('java.lang.Thread', 'sleep', 100L)) FROM range(0, 1200, 1, 1)"
+SLOW = "SELECT reflect('java.lang.Thread', 'sleep', 100L) FROM range(0, 1200, 1, 1)"
 State = ttypes.TOperationState
 
 
