@@ -53,6 +53,16 @@ def a_reader_sees_each_write_of_the_other_server(using, writer, reader):
         reader.catalog.dropTempView(view)
 
 
+def a_result_is_reused_until_the_next_commit(using, writer):
+    t = TABLES[using] + "_reused"
+    create(writer, t, using)
+    for count in (2, 1):
+        for is_reused in (False, True):
+            statement = call("bob", "POST", "sessions/default/statements?wait=40", {"code": f"SELECT id FROM {t}"})
+            equal((len(statement["result"]["rows"]), "reused" in statement, statement.get("notReused")), (count, is_reused, None))
+        writer.sql(f"DELETE FROM {t} WHERE id = 1")
+
+
 def updates_at_the_same_time_count_only_if_they_succeed():
     t = f"ice.{SCHEMA}.counter"
     alice(f"CREATE TABLE {t} USING iceberg AS SELECT 0 AS n")
@@ -135,6 +145,7 @@ def cases():
     reader = next(it for it in (session("bob") for _ in range(50)) if server(it) != first)
     for using, table in TABLES.items():
         create(writer, table, using)
+        yield a_result_is_reused_until_the_next_commit, using, writer
         yield a_reader_sees_each_write_of_the_other_server, using, writer, reader
     yield (updates_at_the_same_time_count_only_if_they_succeed,)
     yield (a_batch_is_in_the_history_and_in_the_logs_of_its_tables,)

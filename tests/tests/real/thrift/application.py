@@ -1,4 +1,4 @@
-"""Thrift sessions with `spark.launch`. The cluster allows 4 sessions, and their idle timeout is 30 s."""
+"""Thrift sessions with `spark.launch`. The cluster allows 4 sessions, and their idle timeout is 90 s."""
 
 import json
 import sys
@@ -21,6 +21,6 @@ def value(cursor, sql):
 cursors = [connect("alice") for _ in range(6)]
 (application,) = {value(it, "SET spark.app.id") for it in cursors}
 assert value(cursors[0], "SELECT max(part) FROM (SELECT spark_partition_id() AS part FROM range(100))") == 6
-value(cursors[0], "SELECT reflect('java.lang.Thread', 'sleep', 40000L)")
+value(cursors[0], "SELECT reflect('java.lang.Thread', 'sleep', 100000L)")
 assert value(cursors[0], "SET spark.app.id") == application
 assert value(connect("bob"), "SET spark.app.id") != application

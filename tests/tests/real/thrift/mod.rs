@@ -76,7 +76,7 @@ async fn long_real_the_sessions_of_a_user_share_an_application() -> Result<()> {
     let node = with_logins(Libra::on("sc://127.0.0.1:1"))
         .set("libra.session.mode", "ISOLATED")
         .set("libra.session.max-sessions", 4)
-        .set("libra.session.timeout-minutes", 0.5)
+        .set("libra.session.timeout-minutes", 1.5)
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
         .set("spark.launch.standby", 0)

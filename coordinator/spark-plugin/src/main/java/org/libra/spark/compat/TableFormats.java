@@ -2,6 +2,7 @@ package org.libra.spark.compat;
 
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.stream.Stream;
@@ -190,7 +191,10 @@ public final class TableFormats {
     Object value = object;
     try {
       for (String method : methods) {
-        value = value.getClass().getMethod(method).invoke(value);
+        Method getter = value.getClass().getMethod(method);
+        // The class of a public method can be private, as in Iceberg's REST catalog.
+        getter.trySetAccessible();
+        value = getter.invoke(value);
       }
       return (T) value;
     } catch (InvocationTargetException failed) {
