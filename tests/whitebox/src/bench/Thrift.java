@@ -31,8 +31,10 @@ class Thrift {
     inTurns("200 statements of 8 clients", sides, 3, Thrift::manyStatements);
     inTurns("1,000,000 rows", sides, 5, it -> readRows(it.get(0), 1_000_000));
     printPeakMemory(arguments[2]);
-    inTurns("3,000,000 rows", sides.subList(0, 1), 1, it -> readRows(it.get(0), 3_000_000));
-    printPeakMemory(arguments[2]);
+    for (int count : List.of(3_000_000, 12_000_000)) {
+      readRows(sides.get(0).connections.get(0), count);
+      printPeakMemory(arguments[2]);
+    }
     System.exit(0);
   }
 

@@ -66,6 +66,8 @@ def clocks():
 def new_queries(kind, queries):
     """A comment makes each query new. The sides take turns."""
     for turn, sql in enumerate(queries):
+        # Otherwise the first side would pay for the code that Spark generates.
+        on_libra(False)(sql)
         for side in sorted(["with reuse", "without reuse"], reverse=turn % 2 == 0):
             before = clocks()
             SIDES[side]()(f"/* {uuid.uuid4()} */ {sql}")

@@ -62,10 +62,17 @@ pub async fn run() -> Result<Report> {
         );
     }
     let peaks = report.values(MEMORY, "libra");
-    report.figure("peak memory after 1,000,000 rows", peaks[0], "MiB");
+    for (millions, peak) in [1, 3, 12].iter().zip(&peaks) {
+        report.figure(
+            format!("peak memory after {millions},000,000 rows"),
+            *peak,
+            "MiB",
+        );
+    }
+    // The smallest result is stored. The other two are streamed, through a buffer.
     report.judge(
-        "peak memory after 3,000,000 rows, ratio",
-        peaks[1] / peaks[0],
+        "peak memory for 4 times the rows, ratio",
+        peaks[2] / peaks[1],
         "",
         Goal::AtMost(1.25),
     );
