@@ -88,6 +88,14 @@ def settings_name_the_pool_and_the_tags():
     fails("SCHEMA_NOT_FOUND", binary, "alice", configuration={"use:database": "none"})
 
 
+def settings_of_other_gateways_count():
+    settings = {"hive.server2.proxy.user": "bob", "spark.sql.thriftserver.scheduler.pool": "low-priority", "kyuubi.any": "1"}
+    cursor = binary("admin", configuration=settings)
+    assert rows(cursor, "SELECT current_user()") == [("bob",)]
+    assert statement_of(cursor)["pool"] == "low-priority"
+    fails("forbidden", binary, "alice", configuration=settings)
+
+
 def statements_stop():
     cursor = binary("bob")
     cursor.execute(SLOW, async_=True)
@@ -141,6 +149,7 @@ with ThreadPoolExecutor(3) as threads:
         lambda: each_transport_knows_its_user("bob"),
         a_wrong_login_is_refused,
         settings_name_the_pool_and_the_tags,
+        settings_of_other_gateways_count,
         statements_stop,
         a_repeated_call_has_one_effect,
         a_result_beyond_the_limit_is_whole_or_an_error,
