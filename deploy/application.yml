@@ -79,7 +79,7 @@ libra:
     idempotency-minutes: 1440
     # Number of nodes that store each result, at most all nodes.
     replicas: 2
-    # Whether a query gets the stored result of an equal one, if nothing has changed; default: true in a new cluster.
+    # Whether equal queries share a result while nothing has changed; default: true in a new cluster.
     # reuse:
   history:
     # How many days ended statements can be found, without their results.

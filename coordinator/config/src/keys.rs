@@ -359,7 +359,7 @@ static OTHER_KEYS: &[Key] = &[
     ),
     unset(
         "libra.results.reuse",
-        "Whether a query gets the stored result of an equal one, if nothing has changed; default: true in a new cluster",
+        "Whether equal queries share a result while nothing has changed; default: true in a new cluster",
         |c, v| put(&mut c.results.reuse, flag(v).map(Some)),
     ),
     one(

@@ -123,7 +123,8 @@ def preemption_spares_what_is_not_safe():
         # Spark does not sort a single row.
         "Sort": f"{sleeping(2, rows_per_task=2)} SORT BY nothing",
         "Generate": f"SELECT explode(array(nothing, '')) FROM ({sleeping(2)})",
-        "BroadcastNestedLoopJoin": f"SELECT /*+ BROADCAST(b) */ * FROM ({sleeping(2)}) a JOIN VALUES (5), (6) b(id) ON a.id < b.id",
+        # The broadcast has one task. `take_cores` would mistake two for those of the join.
+        "BroadcastNestedLoopJoin": f"SELECT /*+ BROADCAST(b) */ * FROM ({sleeping(2)}) a JOIN range(5, 7, 1, 1) b ON a.id < b.id",
         "a write": f"INSERT INTO orders SELECT length(nothing) FROM ({sleeping(2)})",
     }
     for why, sql in spared.items():
