@@ -65,6 +65,7 @@ const AS_JSON: &[&str] = &[
     "RebalanceSessionsResponse",
     "RestoreResponse",
     "Restored",
+    "ServerGroupChanged",
     "Session",
     "SessionCreated",
     "SessionEnded",
@@ -240,6 +241,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // These fields are boxed because few submits have them, and every command is as large as the largest variant.
         .boxed(".libra.registry.v1.Submit.create_if_missing")
         .boxed(".libra.registry.v1.Submit.forwarded")
+        .boxed(".libra.registry.v1.PutServer.server")
         .boxed(".libra.registry.v1.Submit.failed")
         .boxed(".libra.registry.v1.Submit.access")
         .boxed(".libra.registry.v1.StatementRecord.access")

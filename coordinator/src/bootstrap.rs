@@ -7,8 +7,8 @@ use libra_actors::ports::{Proposed, RegistryPort};
 use libra_config::cluster_settings::{self, SettingView};
 use libra_config::{Config, Port};
 use libra_proto::registry::{
-    CreateSession, EndpointRecord, NodeRecord, PoolRecord, PutEndpoint, RegisterNode, Rejection,
-    RejectionCode, RemoveEndpoint, SeedEndpoints, SeedPools, command,
+    CreateSession, EndpointRecord, NodeRecord, PoolRecord, PutEndpoint, PutServerGroup,
+    RegisterNode, Rejection, RejectionCode, RemoveEndpoint, SeedEndpoints, SeedPools, command,
 };
 use libra_proto::types::UserName;
 use libra_service::{NodeIdentity, RaftRegistry, endpoints_of_file};
@@ -62,6 +62,7 @@ pub(crate) async fn register(
     register_node(registry, identity).await?;
     commit_settings(registry, config).await?;
     seed_endpoints(registry, config).await?;
+    seed_server_groups(registry, config).await?;
     let seed = command::Kind::SeedPools(SeedPools {
         pools: config.pools.clone(),
     });
@@ -159,6 +160,42 @@ async fn seed_endpoints(registry: &RaftRegistry, config: &Config) -> Result<(), 
     Ok(())
 }
 
+/// Adds the server groups of this node's file that the registry lacks. A node without peers also updates those that no
+/// command has changed.
+async fn seed_server_groups(
+    registry: &RaftRegistry,
+    config: &Config,
+) -> Result<(), BootstrapError> {
+    for (name, settings) in &config.spark.server_groups {
+        let known = registry
+            .view(|it| it.server_group(name).cloned())
+            .unwrap_or_default();
+        if known.settings.is_none() || known.from_file && config.cluster.peers.is_empty() {
+            let put = PutServerGroup {
+                name: name.clone(),
+                settings: Some(settings.clone()),
+                from_file: true,
+                revision: known.revision,
+            };
+            match registry.propose(command::Kind::PutServerGroup(put)).await {
+                Proposed::Rejected(_) => {}
+                other => into_result("seeding the server groups", other)?,
+            }
+        }
+        match registry.view(|it| it.group_settings(name).map(|it| it == settings)) {
+            Some(true) => {}
+            Some(false) => tracing::warn!(
+                "the server group {name} differs from this node's file; the cluster's settings apply. To change them: \
+                 libra admin server-groups set {name}"
+            ),
+            None => tracing::warn!(
+                "the server group {name} is created when the last node starts with this version of Libra"
+            ),
+        }
+    }
+    Ok(())
+}
+
 fn warn_of_different_settings(registry: &RaftRegistry, config: &Config) {
     let in_force = registry.known_settings().effective_config(config);
     let differing = cluster_settings::differing(&in_force, config);
@@ -201,6 +238,7 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
             reserved_slots: wanted.reserved_slots,
             reserved_cores: wanted.reserved_cores,
             preempt_after_ms: wanted.preempt_after_ms,
+            server_group: wanted.server_group.clone(),
             ..present.clone()
         };
         (*present != expected).then_some((wanted, present))

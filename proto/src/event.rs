@@ -33,6 +33,7 @@ impl Kind {
             Self::Restored(_) => EventKind::Restored,
             Self::EndpointChanged(_) => EventKind::EndpointChanged,
             Self::EndpointRemoved(_) => EventKind::EndpointRemoved,
+            Self::ServerGroupChanged(_) => EventKind::ServerGroupChanged,
             Self::TokenCreated(_) => EventKind::TokenCreated,
             Self::TokenRevoked(_) => EventKind::TokenRevoked,
             Self::GrantsChanged(_) => EventKind::GrantsChanged,

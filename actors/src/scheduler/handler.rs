@@ -57,7 +57,7 @@ impl ChangeSet {
                     items.sessions.insert(id.clone());
                 }
                 Change::Settings => items.settings = true,
-                Change::Tokens | Change::Applications | Change::Batch(_) => {}
+                Change::Tokens | Change::Servers | Change::Batch(_) => {}
             }
         }
         items

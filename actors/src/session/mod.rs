@@ -32,8 +32,7 @@ pub use options::Options;
 use state::State;
 
 /// Finds the Spark endpoint with this name. An error says why this node cannot use the endpoint. `None` means that the
-/// endpoint is the session's own Spark application and has no address yet. When the application gets an address, the
-/// session's record in the registry changes.
+/// session has no server that accepts calls. When it gets one, its record in the registry changes.
 pub type FindEndpoint = Arc<dyn Fn(&str) -> Result<Option<Arc<Endpoint>>, String> + Send + Sync>;
 
 pub(crate) struct SessionActor;

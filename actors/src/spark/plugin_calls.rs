@@ -67,6 +67,8 @@ const REUSE_KEY: &str = "libra.reuse/";
 const OBJECT_FEATURE: &str = "catalog-object";
 const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
 const PROMISES_FEATURE: &str = "promises";
+const CATALOG_ID_KEY: &str = "libra.catalog-id";
+const CATALOG_ID_FEATURE: &str = "catalog-id";
 const RESERVES_FEATURE: &str = "reserves";
 const REUSE_FEATURE: &str = "reuse";
 const STOPPED_WRITE_FEATURE: &str = "stopped-write";
@@ -242,6 +244,16 @@ impl Client {
     /// When Spark gives no answer in time.
     pub async fn reserves_cores(&self) -> Result<bool, SparkError> {
         self.has_feature(RESERVES_FEATURE).await
+    }
+
+    /// A text that is equal for servers with the same tables. `None` if the server has a catalog of its own, or if its
+    /// plug-in does not say.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
+        let id = self.ask_if_supported::<String>(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned());
+        Ok(id.await?.filter(|it| !it.is_empty()))
     }
 
     /// Whether Spark has a plug-in that locks only in files.

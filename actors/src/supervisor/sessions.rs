@@ -161,7 +161,7 @@ async fn changed(me: &Me, state: &mut State, feed: Feed) {
             .iter()
             .filter_map(|change| match change {
                 Change::Session(id) | Change::Statement(_, id) => Some(id.clone()),
-                Change::Settings | Change::Tokens | Change::Applications | Change::Batch(_) => None,
+                Change::Settings | Change::Tokens | Change::Servers | Change::Batch(_) => None,
             })
             .collect(),
         Feed::Lagged => {

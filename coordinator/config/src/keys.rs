@@ -10,12 +10,13 @@ use libra_proto::secrets;
 use libra_proto::types::{Address, NodeId, PoolName, is_host_name, is_job_property};
 
 use super::catalog::is_metastore;
-use super::launch::{DeployMode, MASTERS, is_own_key, manager_of, quantity};
+use super::launch::{DeployMode, MASTERS, launch_key, manager_of, quantity};
 use super::parse::{
     Allowed, bytes, collector, label, local_file, memory, millis, origin, path, ratio, read,
     scheduling_mode, whole, word,
 };
 use super::ports::{PORTS, Port};
+use super::server_groups;
 use super::settings::{
     AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, Node, RIGHTS_MODES, Secret,
     TABLE_LOCKS,
@@ -149,19 +150,6 @@ fn names(items: &[String]) -> Result<Vec<String>, Allowed> {
 fn put<T>(field: &mut T, parsed: Result<T, Allowed>) -> Result<(), Allowed> {
     *field = parsed?;
     Ok(())
-}
-
-/// Checks that operators may set this Spark key for the applications that Libra starts. Returns the key.
-fn launch_key(key: &str) -> Result<String, Allowed> {
-    // Operators may choose the ports of Spark's own connections, for example because of a firewall.
-    let is_port = key.ends_with(".port") && !key.starts_with("spark.connect.");
-    if !key.starts_with("spark.") || key.contains(|c: char| c.is_whitespace() || c.is_control()) {
-        Err("keys of Spark, such as spark.executor.memory".to_owned())
-    } else if is_own_key(key) && !is_port {
-        Err("no value, because Libra sets this key".to_owned())
-    } else {
-        Ok(key.to_owned())
-    }
 }
 
 /// Spark's setting that hides secrets: a regular expression for the names of settings whose values Spark does not
@@ -855,6 +843,14 @@ static OTHER_KEYS: &[Key] = &[
             Ok(())
         }),
     },
+    Key {
+        path: "spark.server-groups",
+        default: Some("{}"),
+        doc: "Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md",
+        bind: Bind::Map(|c, path, value| {
+            server_groups::bind(&mut c.spark.server_groups, path, value)
+        }),
+    },
     unset(
         "spark.catalog.metastore",
         "Hive metastore of all applications that Libra starts, such as thrift://host:9083",
@@ -874,7 +870,7 @@ static OTHER_KEYS: &[Key] = &[
     ),
     unset(
         "spark.launch.master",
-        "Runs batches, and an application for each ISOLATED session: local[*], spark://…, yarn, k8s://…",
+        "Runs batches, server groups and ISOLATED sessions: local[*], spark://…, yarn, k8s://…",
         |c, v| {
             let master = text(v).ok().filter(|master| manager_of(master).is_some());
             put(
@@ -909,7 +905,7 @@ static OTHER_KEYS: &[Key] = &[
     one(
         "spark.launch.standby",
         "0",
-        "Applications started ahead, so that new sessions need not wait",
+        "Spare servers for ISOLATED sessions, unless spark.server-groups has `default`",
         |c, v| put(&mut c.spark.launch.standby, whole(v, 0, 1_000)),
     ),
     Key {

@@ -164,6 +164,19 @@ const FILE_KEYS: [&str; 7] = [
     "spark.driver.userClassPathFirst",
 ];
 
+/// Checks that operators may set this Spark key for the applications that Libra starts. Returns the key.
+pub(super) fn launch_key(key: &str) -> Result<String, String> {
+    // Operators may choose the ports of Spark's own connections, for example because of a firewall.
+    let is_port = key.ends_with(".port") && !key.starts_with("spark.connect.");
+    if !key.starts_with("spark.") || key.contains(|c: char| c.is_whitespace() || c.is_control()) {
+        Err("keys of Spark, such as spark.executor.memory".to_owned())
+    } else if is_own_key(key) && !is_port {
+        Err("no value, because Libra sets this key".to_owned())
+    } else {
+        Ok(key.to_owned())
+    }
+}
+
 /// Whether this is a Spark setting that only Libra sets.
 pub fn is_own_key(key: &str) -> bool {
     OWN_KEYS.iter().any(|pattern| matches(pattern, key))

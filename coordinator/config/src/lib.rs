@@ -24,6 +24,7 @@ mod pools;
 mod ports;
 mod relaxed;
 mod remote;
+pub mod server_groups;
 mod settings;
 mod single;
 mod validate;

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libra_proto::registry::{
-    DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode, TableLocks,
+    DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode, ServerGroupSettings,
+    TableLocks,
 };
 use libra_proto::types::{Address, NodeId};
 
 use super::catalog::Catalog;
-use super::launch::Launch;
+use super::launch::{Launch, Manager};
 use super::ports::{PORTS, Port, PortRow};
 use super::remote::Remote;
 
@@ -408,6 +409,8 @@ pub struct Spark {
     pub catalog: Catalog,
     /// `spark.launch`: how Libra starts Spark applications.
     pub launch: Launch,
+    /// `spark.server-groups`, by name. They seed the registry.
+    pub server_groups: BTreeMap<String, ServerGroupSettings>,
 }
 
 impl fmt::Debug for Spark {
@@ -420,6 +423,7 @@ impl fmt::Debug for Spark {
             .field("conf", &self.conf.keys())
             .field("catalog", &self.catalog)
             .field("launch", &self.launch)
+            .field("server_groups", &self.server_groups.keys())
             .finish()
     }
 }
@@ -433,14 +437,32 @@ impl Node {
 }
 
 impl Config {
-    /// Whether Libra starts a Spark application for each session.
-    pub fn launches(&self) -> bool {
+    /// Whether the old keys make the server group `default` exclusive: each session gets a server of its own.
+    pub fn is_default_exclusive(&self) -> bool {
         self.session.mode == Mode::Isolated && self.spark.launch.master.is_some()
+    }
+
+    /// Whether this file makes Libra launch Spark servers.
+    pub fn launches(&self) -> bool {
+        self.is_default_exclusive() || !self.spark.server_groups.is_empty()
     }
 
     /// Whether Libra starts a Spark application for each session, with limited resources.
     pub fn limits_applications(&self) -> bool {
-        self.launches() && !self.spark.launch.limits.is_empty()
+        self.is_default_exclusive() && !self.spark.launch.limits.is_empty()
+    }
+
+    /// Whether the drivers that this node launches get an address under which they can report to it.
+    pub(super) fn can_be_reached_by_drivers(&self) -> bool {
+        let mut own = self.clone();
+        own.advertise_as_peer();
+        let public = own
+            .node
+            .advertise
+            .get(&Port::Http)
+            .or(own.node.listen.get(&Port::Http));
+        self.spark.launch.manager().is_some_and(Manager::is_local)
+            || !public.is_some_and(Address::is_any_host)
     }
 
     /// How drivers of batches are launched. `None` = there is no cluster for them, so batches are refused.

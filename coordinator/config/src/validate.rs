@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::types::Address;
 
-use super::launch::Manager;
 use super::parse::Allowed;
 use super::ports::{PORTS, Port};
+use super::server_groups::{self, InvalidSetting};
 use super::settings::{Authentication, Config};
 
 /// Keys whose values contradict each other.
@@ -32,6 +32,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         tls(config),
         allocation_file(config),
         launch(config),
+        groups(config),
     ]
     .into_iter()
     .flatten()
@@ -105,18 +106,29 @@ fn addresses(config: &Config) -> Option<Contradiction> {
 }
 
 fn launch(config: &Config) -> Option<Contradiction> {
-    let is_local = config.spark.launch.manager().is_some_and(Manager::is_local);
-    let mut own = config.clone();
-    own.advertise_as_peer();
-    let (node, http) = (&own.node, &Port::Http);
-    let public = node.advertise.get(http).or(node.listen.get(http));
-    if !config.launches() || is_local || !public.is_some_and(Address::is_any_host) {
-        return None;
-    }
+    (config.is_default_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
     contradiction(
         &["spark.launch.master", "libra.node.advertise-http"],
         "drivers must be able to reach this node; allowed: with the address that other machines use for it",
     )
+}
+
+fn groups(config: &Config) -> Option<Contradiction> {
+    config
+        .spark
+        .server_groups
+        .iter()
+        .find_map(|(name, settings)| {
+            let InvalidSetting {
+                key,
+                value,
+                allowed,
+            } = server_groups::check(config, settings).err()?;
+            contradiction(
+                &["spark.server-groups"],
+                format!("{name}: {key} `{value}` is not allowed; allowed: {allowed}"),
+            )
+        })
 }
 
 fn raft_times(config: &Config) -> Option<Contradiction> {

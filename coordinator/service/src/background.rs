@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use libra_actors::spark::SparkOperation;
 use libra_config::cluster_settings::EffectiveConfig;
+use libra_proto::types::DEFAULT_GROUP;
 use libra_raft::registry::Registry;
 
 use crate::{BackgroundService, MeasuredUsage, Service, ServiceError};
@@ -34,9 +35,9 @@ impl BackgroundService {
         self.0.rest_urls(first)
     }
 
-    /// Chooses the endpoint for a new session. Fails if no endpoint can take one.
+    /// Chooses the endpoint for a new session of the group `default`. Fails if no endpoint can take one.
     pub fn next_endpoint(&self) -> Result<String, ServiceError> {
-        self.0.next_endpoint()
+        self.0.next_endpoint(DEFAULT_GROUP)
     }
 
     /// The plug-in's latest report about an operation.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use libra_proto::registry::{BatchRecord, Mode, SessionRecord, StatementRecord};
 use libra_proto::types::UserName;
-use libra_raft::registry::SHARED_SESSION;
+use libra_raft::registry::is_shared_default;
 use tokio::time::Instant;
 
 use crate::{ErrorCode, ServiceError, StatementSnapshot};
@@ -279,7 +279,7 @@ impl Caller {
 
     /// Whether the caller may see the session. Everybody sees the shared session.
     pub(crate) fn sees_session(&self, session: &SessionRecord) -> bool {
-        let is_shared = session.session_id == SHARED_SESSION && session.mode() != Mode::Isolated;
+        let is_shared = is_shared_default(&session.session_id) && session.mode() != Mode::Isolated;
         is_shared || self.sees(&session.user)
     }
 

@@ -75,16 +75,15 @@ pub use registry::waits::Waiter;
 pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
 pub use sessions::conf::without_ignored;
-pub use sessions::losses::losses;
+pub use sessions::losses::{losses, reasons_to_stay};
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};
 pub use snapshots::{SessionSnapshot, StatementSnapshot};
-pub use spark::applications::waits_for;
-pub use spark::applications::{
-    end_failed_application, end_lost_application, launch_conf, put_application,
-};
+pub use spark::drivers::{end_failed_server, end_lost_server, put_server};
 pub use spark::endpoints::{Defect, Endpoints, PortState, endpoints_of_file};
+pub use spark::group_load::GroupLoad;
 pub use spark::names::NameQuery;
+pub use spark::placement::{launch_conf, settings_of_group};
 pub use statements::CancelOutcome;
 pub use statements::canonical::body_hash;
 pub use statements::clients::{

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use libra_proto::admin::{self, WaitingFor};
 use libra_proto::registry::{
-    ApplicationRecord, ResultManifest, SessionRecord, SessionState, SessionStateRecord,
-    StatementRecord, StatementState, Usage,
+    ResultManifest, ServerRecord, SessionRecord, SessionState, SessionStateRecord, StatementRecord,
+    StatementState, Usage,
 };
 use libra_proto::types::{ErrorClass, JobId, NodeId, SessionId};
 use libra_raft::registry::{Registry, StatementCounts};
@@ -45,7 +45,7 @@ pub struct SessionSnapshot {
     /// The session's state as the APIs show it.
     pub state: admin::SessionState,
     /// The session's own Spark application, if it has one.
-    pub application: Option<ApplicationRecord>,
+    pub application: Option<ServerRecord>,
     /// REST address of the node that owns the session; empty if this node is not registered.
     pub owner_http: String,
     pub counts: StatementCounts,
@@ -173,6 +173,10 @@ pub(crate) fn shown_state(registry: &Registry, record: &SessionRecord) -> admin:
     let counts = id.map(|id| registry.counts(&id)).unwrap_or_default();
     match record.state() {
         SessionState::Unspecified => admin::SessionState::Unspecified,
+        // Clients of a parked session must go on sending statements: only those start a server.
+        SessionState::Starting if record.is_parked() && counts.queued + counts.running == 0 => {
+            admin::SessionState::Idle
+        }
         SessionState::Starting => admin::SessionState::Starting,
         SessionState::Open if counts.queued + counts.running > 0 => admin::SessionState::Busy,
         SessionState::Open => admin::SessionState::Idle,
@@ -198,7 +202,7 @@ fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnaps
         spark_state: id
             .as_ref()
             .and_then(|id| registry.session_state(id).cloned()),
-        application: registry.application(&record.application_id).cloned(),
+        application: registry.server(&record.application_id).cloned(),
         record: record.clone(),
     }
 }

@@ -54,7 +54,7 @@ impl SingleNode {
             ),
             leases: NodeLeases::new(node.handle()),
             identity: identity.clone(),
-            endpoints: Endpoints::new(node.handle(), Vec::new(), None),
+            endpoints: Endpoints::new(node.handle(), Vec::new(), false, None),
             timeout: LIMIT,
         };
         Self {

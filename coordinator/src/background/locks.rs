@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Time between two calls to a server whose plug-in takes no locks here.
 const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
 
-/// The name of an endpoint, and the id of its application if it is one.
+/// The name of an endpoint, and the id of its server if Libra has launched it.
 type Server = (String, String);
 /// When this leader first saw the sequence number of each process. The clock of the registry could jump.
 type HeardAt = BTreeMap<(String, u64), Instant>;
@@ -64,19 +64,18 @@ pub(crate) async fn run(
 }
 
 fn servers_in_use(service: &BackgroundService) -> BTreeSet<Server> {
-    let endpoints = &service.options().endpoints;
-    let mut fixed = if service.config().launches() {
-        endpoints.in_use()
-    } else {
-        endpoints.names()
-    };
-    // A write goes on when its endpoint is removed.
+    let names = service.options().endpoints.with_exclusive().into_iter();
     service.view(|registry| {
+        // A write goes on when its endpoint is removed.
         let owners = registry.locks().map(|(owner, _)| &owner.server);
-        fixed.extend(owners.filter(|it| it.starts_with("sc://")).cloned());
-    });
-    let fixed = fixed.into_iter().map(|name| (name, String::new()));
-    fixed.chain(endpoints.ready_applications()).collect()
+        let names = names.chain(owners.filter(|it| it.starts_with("sc://")).cloned());
+        let with_id = names.map(|name| {
+            let launched = registry.server_at(&name).filter(|it| !it.is_fixed());
+            let id = launched.map(|it| it.id.clone()).unwrap_or_default();
+            (name, id)
+        });
+        with_id.collect()
+    })
 }
 
 /// `None` if there is no quorum.

@@ -3,7 +3,8 @@
 //! - `cleaner`: deletes old result files. `repair`: replaces lost copies of results.
 //! - `batches`: time limits, retention and files of batches.
 //! - `cut_off`: moves sessions to nodes that can reach their Spark server.
-//! - `session_moves`: continues sessions on other Spark servers when theirs has ended or is drained.
+//! - `session_moves`: continues sessions on other Spark servers when theirs has ended, is drained or is full.
+//! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after parked sessions.
 //! - `locks`: the locks and versions of tables.
 //! - `probes`: health of the Spark endpoints and of the disk.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
@@ -22,8 +23,10 @@ mod leader_note;
 mod locks;
 mod probes;
 mod read_limits;
+mod released_uploads;
 mod repair;
 mod rights;
+mod scaling;
 mod session_moves;
 mod usage;
 
@@ -50,8 +53,10 @@ pub(crate) use locks::run as locks;
 pub use probes::PortProbe;
 pub(crate) use probes::Probes;
 pub(crate) use read_limits::run as read_limits;
+pub(crate) use released_uploads::run as delete_uploads;
 pub(crate) use repair::run as repair;
 pub(crate) use rights::run as rights;
+pub(crate) use scaling::run as scale;
 pub(crate) use session_moves::run as move_sessions;
 pub(crate) use usage::run as record_usage;
 

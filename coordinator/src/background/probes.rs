@@ -54,14 +54,12 @@ impl Probes {
         let disk = DiskProbe {
             data_dir: config.node.data_dir.clone(),
         };
-        let launches = config.launches();
         let spark = SparkProbe {
             endpoints: endpoints.clone(),
-            launches,
         };
-        let ports = probe_ports(endpoints.clone(), launches, port_probe);
+        let ports = probe_ports(endpoints.clone(), port_probe);
         let ports = tokio::spawn(exit_on_panic("port-probe", ports));
-        let contexts = check_contexts(endpoints.clone(), launches, dial);
+        let contexts = check_contexts(endpoints.clone(), dial);
         let contexts = tokio::spawn(exit_on_panic("spark-probe", contexts));
         Self {
             health: vec![Arc::new(spark), Arc::new(disk)],
@@ -83,8 +81,6 @@ impl Probes {
 /// Shows which endpoints accept connections and run statements.
 struct SparkProbe {
     endpoints: Endpoints,
-    /// True if sessions get Spark applications of their own. Then only endpoints with sessions are probed.
-    launches: bool,
 }
 
 impl HealthProbe for SparkProbe {
@@ -92,18 +88,19 @@ impl HealthProbe for SparkProbe {
         "spark"
     }
 
-    /// Up if at least one endpoint is up, or if Libra launches applications.
+    /// Up if at least one endpoint is up, or if Libra can launch a server when one is needed.
     fn check(&self) -> ComponentHealth {
-        let mut health = ComponentHealth::default();
-        if self.launches {
-            let [applications, ready, standby] = self.endpoints.applications();
-            health.up = true;
+        let mut health = ComponentHealth {
+            up: self.endpoints.can_launch(),
+            ..ComponentHealth::default()
+        };
+        if let Some([applications, ready, standby]) = self.endpoints.exclusive_servers() {
             health = health
                 .with("applications", applications)
                 .with("applicationsReady", ready)
                 .with("standbyReady", standby);
         }
-        for name in probed_endpoints(&self.endpoints, self.launches) {
+        for name in self.endpoints.names() {
             let up = self.endpoints.is_up(&name) == Some(true);
             health.up |= up;
             health = health.with(&name, if up { "UP" } else { "DOWN" });
@@ -112,19 +109,12 @@ impl HealthProbe for SparkProbe {
     }
 }
 
-fn probed_endpoints(endpoints: &Endpoints, launches: bool) -> Vec<String> {
-    if launches {
-        endpoints.in_use()
-    } else {
-        endpoints.names()
-    }
-}
-
-async fn probe_ports(endpoints: Endpoints, launches: bool, port_probe: PortProbe) {
+async fn probe_ports(endpoints: Endpoints, port_probe: PortProbe) {
     let mut clock = libra_actors::every(PORT_INTERVAL);
     loop {
         clock.tick().await;
-        let names = probed_endpoints(&endpoints, launches);
+        let names = endpoints.names();
+        endpoints.retain(&names);
         let probes = names
             .iter()
             .map(|name| probe_port(&endpoints, name, port_probe));
@@ -148,12 +138,12 @@ async fn probe_port(endpoints: &Endpoints, name: &str, port_probe: PortProbe) {
 }
 
 /// Checks whether the SparkContext runs, on all endpoints that accept connections. Never returns.
-async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
+async fn check_contexts(endpoints: Endpoints, dial: Dial) {
     let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
     let mut clock = libra_actors::every(CONTEXT_INTERVAL);
     loop {
         clock.tick().await;
-        let names = probed_endpoints(&endpoints, launches);
+        let names = endpoints.names();
         contexts.retain(|name, _| names.contains(name));
         for name in names {
             let connects = endpoints.accepts_connections(&name);
@@ -169,6 +159,7 @@ async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
                     // count.
                     contexts.remove(&name);
                     endpoints.set_dead(&name, None);
+                    endpoints.set_catalog(&name, None);
                 }
             }
         }
@@ -179,6 +170,7 @@ async fn check_contexts(endpoints: Endpoints, launches: bool, dial: Dial) {
 
 async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextCheck) {
     let defect = check.defect().await;
+    endpoints.set_catalog(name, check.catalog_id.as_deref());
     if endpoints.set_dead(name, defect.as_ref()) {
         match defect {
             Some(defect) => tracing::warn!(endpoint = name, "{}", defect.describe(name)),
@@ -195,6 +187,8 @@ struct ContextCheck {
     usable_id: Option<String>,
     /// Why sessions could not be opened at the last check.
     unusable: Option<Defect>,
+    /// See [`Client::catalog_id`].
+    catalog_id: Option<String>,
 }
 
 impl ContextCheck {
@@ -208,6 +202,7 @@ impl ContextCheck {
             answered_at: Instant::now(),
             usable_id: None,
             unusable: None,
+            catalog_id: None,
         })
     }
 
@@ -226,7 +221,9 @@ impl ContextCheck {
         if self.usable_id != id
             && let Ok(unusable) = self.client.why_unusable(CONTEXT_TIMEOUT).await
         {
-            self.usable_id = id.filter(|_| unusable.is_none());
+            let catalog_id = self.client.catalog_id().await;
+            self.usable_id = id.filter(|_| unusable.is_none() && catalog_id.is_ok());
+            self.catalog_id = catalog_id.ok().flatten();
             self.unusable = unusable.map(Defect::from);
         }
         self.unusable.clone()

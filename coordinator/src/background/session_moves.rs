@@ -1,5 +1,5 @@
 //! Continues sessions on other Spark servers, with the same state. A session moves when its server has ended, was
-//! restarted, or is drained.
+//! restarted, or is drained, and when the leader asks for a move because the server is full.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
 //! run statements, so its sessions wait until an operator drains it.
@@ -16,13 +16,16 @@ use libra_actors::spark::{
     supports_operation_status,
 };
 use libra_proto::registry::{
-    Incarnation, NoteSessionState, ResetSession, SessionState, StatementRecord, command,
+    Incarnation, NoteSessionState, ResetSession, SessionRecord, SessionState, StatementRecord,
+    command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::JobId;
-use libra_service::{Endpoints, RaftRegistry, losses};
+use libra_proto::types::{JobId, parked_endpoint};
+use libra_raft::registry::Registry;
+use libra_service::{BackgroundService, Endpoints, RaftRegistry, exit_on_panic, reasons_to_stay};
 use libra_storage::live::LiveStatuses;
 use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,19 +33,23 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
+/// Maximum number of this node's sessions that leave working servers at the same time.
+const MAX_MOVES: usize = 8;
 /// The warm-up of a shared server is short, because users may already work there.
 const WARM_UP_ROUNDS: usize = 3;
 
 /// Moves this node's sessions to other Spark servers where necessary. Never returns.
 pub(crate) async fn run(
     registry: RaftRegistry,
-    endpoints: Endpoints,
+    service: BackgroundService,
     live: LiveStatuses,
     options: ClientOptions,
 ) {
     let mut servers = Servers {
         registry,
-        endpoints,
+        endpoints: service.options().endpoints.clone(),
+        service,
+        moves: BTreeMap::new(),
         live,
         options,
         refusing: BTreeMap::new(),
@@ -57,6 +64,9 @@ pub(crate) async fn run(
 }
 
 struct Servers {
+    service: BackgroundService,
+    /// The sessions that are leaving a server that works. Each has a task, so a slow server delays no other session.
+    moves: BTreeMap<String, AbortOnDropHandle<()>>,
     registry: RaftRegistry,
     endpoints: Endpoints,
     live: LiveStatuses,
@@ -71,7 +81,10 @@ struct Servers {
 
 impl Servers {
     async fn check(&mut self) {
-        let now: BTreeSet<String> = self.endpoints.refusing().into_iter().collect();
+        // The controller of a launched server knows better whether it has ended.
+        let fixed = self.endpoints.fixed();
+        let refusing = self.endpoints.refusing().into_iter();
+        let now: BTreeSet<String> = refusing.filter(|it| fixed.contains(it)).collect();
         self.warm.retain(|name| !now.contains(name));
         let back = |name: &String| !now.contains(name) && self.endpoints.accepts_connections(name);
         let returned: Vec<String> = self
@@ -99,20 +112,26 @@ impl Servers {
                 self.end_left_behind(&endpoint, &reason).await;
             }
         }
-        let down: BTreeSet<String> = self.endpoints.down().collect();
+        let down: BTreeSet<String> = self
+            .endpoints
+            .down()
+            .filter(|it| fixed.contains(it))
+            .collect();
         self.silent.retain(|name, _| down.contains(name));
         for endpoint in down {
             self.silent.entry(endpoint).or_insert_with(Instant::now);
         }
         self.warm_up_one().await;
-        let drained = self
-            .registry
-            .endpoints()
-            .into_iter()
-            .filter(|endpoint| endpoint.draining);
-        for endpoint in drained {
-            self.empty(&endpoint.name).await;
+        for (endpoint, since) in &self.silent {
+            let is_drained = self.registry.view(|it| {
+                it.server(endpoint)
+                    .is_some_and(|server| it.is_being_emptied(server))
+            });
+            if is_drained && since.elapsed() >= MIN_SILENCE {
+                self.give_up(endpoint).await;
+            }
         }
+        self.start_moves();
     }
 
     fn client(&self, endpoint: &str) -> Option<Client> {
@@ -169,41 +188,145 @@ impl Servers {
         }
     }
 
-    /// Moves each session away from a drained endpoint. A session stays if it would lose state.
-    /// If the server is down, all sessions move, and keep the state that Libra has recorded.
-    async fn empty(&self, endpoint: &str) {
+    /// Moves all sessions away from a drained server that is down. They keep the state that Libra has recorded.
+    async fn give_up(&self, endpoint: &str) {
         let Some(other) = self.endpoints.other_than(endpoint) else {
             return;
         };
-        if self
-            .silent
-            .get(endpoint)
-            .is_some_and(|since| since.elapsed() >= MIN_SILENCE)
-        {
-            let reason = format!("{endpoint} gives no answer, and is drained");
-            for view in self.all_sessions(endpoint) {
-                self.continue_session(&view, &other, &reason).await;
-            }
-            return self.end_left_behind(endpoint, &reason).await;
+        let reason = format!("{endpoint} gives no answer, and is drained");
+        for view in self.all_sessions(endpoint) {
+            self.continue_session(&view, &other, &reason).await;
         }
-        let Some(client) = self
-            .client(endpoint)
-            .filter(|_| self.endpoints.accepts_connections(endpoint))
+        self.end_left_behind(endpoint, &reason).await;
+    }
+
+    /// Begins to move the sessions of drained servers, and those that the leader wants elsewhere.
+    fn start_moves(&mut self) {
+        self.moves.retain(|_, task| !task.is_finished());
+        let (node, now_ms) = (self.registry.node_id(), self.service.now_ms());
+        let leaving: Vec<String> = self.registry.view(|registry| {
+            let owned = registry.sessions_owned_by(node);
+            let leaving =
+                owned.filter(|it| it.pending_move(now_ms).is_some() || is_drained(registry, it));
+            leaving.map(|it| it.session_id.clone()).collect()
+        });
+        for id in leaving {
+            if self.moves.len() < MAX_MOVES
+                && !self.moves.contains_key(&id)
+                && let Some(task) = self.start_move(&id, now_ms)
+            {
+                self.moves.insert(id, task);
+            }
+        }
+    }
+
+    /// `None` if the session cannot move now.
+    fn start_move(&self, id: &str, now_ms: u64) -> Option<AbortOnDropHandle<()>> {
+        let view = self.registry.session(&id.parse().ok()?)?;
+        let (session, from) = (&view.session, &view.session.endpoint);
+        let incarnation = session
+            .incarnation
+            .as_ref()
+            .filter(|_| session.state() == SessionState::Open)?;
+        let (to, reason) = if self.registry.view(|it| is_drained(it, session)) {
+            (
+                self.endpoints.other_than(from)?,
+                format!("{from} is drained"),
+            )
+        } else {
+            let to = session.pending_move(now_ms)?;
+            self.registry
+                .view(|it| it.server(to).filter(|it| it.takes_sessions()).map(drop))?;
+            (
+                to.to_owned(),
+                format!("{from} was full, and {to} had free slots"),
+            )
+        };
+        let handover = Handover {
+            registry: self.registry.clone(),
+            service: self.service.clone(),
+            live: self.live.clone(),
+        };
+        let can_leave = if to == parked_endpoint(session.group()) {
+            // A parked session has no actor that could finish a statement.
+            view.running.is_empty()
+        } else {
+            running_here(&view)
+                .all(|it| supports_operation_status(incarnation) && handover.can_be_left_behind(it))
+        };
+        (can_leave
+            && session.keeps_state
+            && handover.is_unpinned(session)
+            && self.endpoints.accepts_connections(from))
+        .then_some(())?;
+        let spark = self.client(from)?.session(incarnation);
+        let task = async move { handover.leave(&view, &spark, &to, &reason).await };
+        Some(AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
+            "session-move",
+            task,
+        ))))
+    }
+
+    /// Ends the statements that this node's sessions have left behind on a server that is now lost.
+    async fn end_left_behind(&self, endpoint: &str, reason: &str) {
+        for id in self.registry.owned_sessions() {
+            let Some(view) = self.registry.session(&id) else {
+                continue;
+            };
+            let mut running = view.running.iter();
+            if let Some(lost) =
+                running.find(|it| it.left_behind_in.is_some() && it.endpoint == endpoint)
+            {
+                let reset = ResetSession {
+                    old_spark_session_id: lost.spark_session_id.clone(),
+                    ..reset_of(&view, "", reason)
+                };
+                propose(&self.registry, reset).await;
+            }
+        }
+    }
+
+    /// Continues a session on the endpoint `to`, because its server is lost.
+    async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
+        propose(&self.registry, reset_of(view, to, reason)).await;
+    }
+
+    /// Prepares one fixed server to take over sessions. Only the leader does this, and only if there are several servers.
+    async fn warm_up_one(&mut self) {
+        let leads = self.registry.leadership().borrow().is_some();
+        let names = self.endpoints.fixed();
+        let is_cold =
+            |name: &&String| !self.warm.contains(*name) && self.endpoints.is_up(name) == Some(true);
+        let Some(cold) = names
+            .iter()
+            .find(is_cold)
+            .filter(|_| leads && names.len() > 1)
         else {
             return;
         };
-        let views = self.all_sessions(endpoint);
-        let can_move = |view: &&SessionView| {
-            let incarnation = view.session.incarnation.as_ref();
-            let can_ask = incarnation.is_some_and(supports_operation_status);
-            losses(&view.session, view.state.as_deref()).is_empty()
-                && running_here(view).all(|it| can_ask && self.can_be_left_behind(it))
-        };
-        for view in views.iter().filter(can_move) {
-            if let Some(incarnation) = &view.session.incarnation {
-                self.leave(view, &client.session(incarnation), &other).await;
-            }
+        self.warm.insert(cold.clone());
+        if let Some(client) = self.client(cold) {
+            let endpoint = cold.clone();
+            tokio::spawn(async move {
+                let warm = client.warm_up(WARM_UP_ROUNDS).await;
+                tracing::debug!(endpoint, ?warm, "first statements of a Spark server");
+            });
         }
+    }
+}
+
+/// Moves a session away from a server that works.
+struct Handover {
+    registry: RaftRegistry,
+    service: BackgroundService,
+    live: LiveStatuses,
+}
+
+impl Handover {
+    fn is_unpinned(&self, session: &SessionRecord) -> bool {
+        let config = self.service.config();
+        self.registry
+            .view(|it| reasons_to_stay(it, &config, session).is_empty())
     }
 
     fn can_be_left_behind(&self, statement: &StatementRecord) -> bool {
@@ -213,20 +336,23 @@ impl Servers {
 
     /// Moves a session to the endpoint `to`, while its old server still works. If the move is not possible now, the
     /// session continues where it is.
-    async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str) {
+    async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str, reason: &str) {
         let reset = async {
             self.take_last_state(view, spark).await.then_some(())?;
-            let reason = format!("{} is drained", view.session.endpoint);
+            let left_behind = self.received_statements(view, spark).await?;
+            // The last changes can include one that keeps the session here.
+            self.is_unpinned(&view.session).then_some(())?;
+            (left_behind.is_empty() || to != parked_endpoint(view.session.group())).then_some(())?;
             Some(ResetSession {
                 is_drain: true,
-                left_behind: self.received_statements(view, spark).await?,
-                ..reset_of(view, to, &reason)
+                left_behind,
+                ..reset_of(view, to, reason)
             })
         };
         let left = match reset.await {
             Some(reset) => {
                 let is_idle = reset.left_behind.is_empty();
-                self.propose(reset).await.then_some(is_idle)
+                propose(&self.registry, reset).await.then_some(is_idle)
             }
             None => None,
         };
@@ -267,25 +393,6 @@ impl Servers {
         Some(received)
     }
 
-    /// Ends the statements that this node's sessions have left behind on a server that is now lost.
-    async fn end_left_behind(&self, endpoint: &str, reason: &str) {
-        for id in self.registry.owned_sessions() {
-            let Some(view) = self.registry.session(&id) else {
-                continue;
-            };
-            let mut running = view.running.iter();
-            if let Some(lost) =
-                running.find(|it| it.left_behind_in.is_some() && it.endpoint == endpoint)
-            {
-                let reset = ResetSession {
-                    old_spark_session_id: lost.spark_session_id.clone(),
-                    ..reset_of(&view, "", reason)
-                };
-                self.propose(reset).await;
-            }
-        }
-    }
-
     /// Records the session's latest state changes, and tells its server to refuse further calls for the session.
     async fn take_last_state(&self, view: &SessionView, spark: &SparkSession) -> bool {
         let changes = spark.hand_over(view.state.as_deref(), true).await;
@@ -302,48 +409,23 @@ impl Servers {
         });
         matches!(self.registry.propose(note).await, Proposed::Applied(_))
     }
+}
 
-    /// Continues a session on the endpoint `to`, because its server is lost.
-    async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
-        self.propose(reset_of(view, to, reason)).await;
+/// Returns whether the registry has applied the command. If not, the next check tries again.
+async fn propose(registry: &RaftRegistry, reset: ResetSession) -> bool {
+    let session_id = reset.session_id.clone();
+    let proposed = registry.propose(command::Kind::ResetSession(reset)).await;
+    let is_applied = matches!(proposed, Proposed::Applied(_));
+    if !is_applied {
+        tracing::debug!(session_id, ?proposed, "session not moved");
     }
+    is_applied
+}
 
-    /// Returns whether the registry has applied the command. If not, the next check tries again.
-    async fn propose(&self, reset: ResetSession) -> bool {
-        let session_id = reset.session_id.clone();
-        let proposed = self
-            .registry
-            .propose(command::Kind::ResetSession(reset))
-            .await;
-        let is_applied = matches!(proposed, Proposed::Applied(_));
-        if !is_applied {
-            tracing::debug!(session_id, ?proposed, "session not moved");
-        }
-        is_applied
-    }
-
-    /// Prepares one Spark server to take over sessions. Only the leader does this, and only if there are several servers.
-    async fn warm_up_one(&mut self) {
-        let leads = self.registry.leadership().borrow().is_some();
-        let names = self.endpoints.names();
-        let is_cold =
-            |name: &&String| !self.warm.contains(*name) && self.endpoints.is_up(name) == Some(true);
-        let Some(cold) = names
-            .iter()
-            .find(is_cold)
-            .filter(|_| leads && names.len() > 1)
-        else {
-            return;
-        };
-        self.warm.insert(cold.clone());
-        if let Some(client) = self.client(cold) {
-            let endpoint = cold.clone();
-            tokio::spawn(async move {
-                let warm = client.warm_up(WARM_UP_ROUNDS).await;
-                tracing::debug!(endpoint, ?warm, "first statements of a Spark server");
-            });
-        }
-    }
+fn is_drained(registry: &Registry, session: &SessionRecord) -> bool {
+    registry
+        .server(&session.endpoint)
+        .is_some_and(|it| registry.is_being_emptied(it))
 }
 
 /// The command that continues the session in a new Spark session on the endpoint `to`.

@@ -214,11 +214,24 @@ impl Parts {
         let endpoints = self.service.options().endpoints.clone();
         tasks.spawn(
             "cut-off",
-            background::cut_off(registry.clone(), self.leases.clone(), endpoints.clone()),
+            background::cut_off(registry.clone(), self.leases.clone(), endpoints),
         );
         tasks.spawn(
             "session-moves",
-            background::move_sessions(registry.clone(), endpoints, self.live.clone(), client),
+            background::move_sessions(
+                registry.clone(),
+                self.service.clone(),
+                self.live.clone(),
+                client,
+            ),
+        );
+        tasks.spawn(
+            "scaling",
+            background::scale(registry.clone(), self.service.clone()),
+        );
+        tasks.spawn(
+            "released-uploads",
+            background::delete_uploads(registry.clone(), self.service.clone(), client),
         );
         tasks.spawn("profiles", self.service.clone().keep_profiles(client));
         tasks.spawn(
@@ -291,5 +304,10 @@ fn endpoints(
     let parsed = remotes.map(|remote| Endpoint::parse(remote.reveal()));
     let observer: Arc<dyn CallObserver> = Arc::<SparkMetrics>::clone(spark);
     let own = parsed.collect::<Result<_, _>>()?;
-    Ok(Endpoints::new(raft.clone(), own, Some(observer)))
+    Ok(Endpoints::new(
+        raft.clone(),
+        own,
+        config.spark.launch.master.is_some(),
+        Some(observer),
+    ))
 }

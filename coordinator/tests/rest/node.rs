@@ -104,7 +104,12 @@ impl TestNode {
             .unwrap();
         let live = LiveStatuses::default();
         let own = vec![Endpoint::parse(ENDPOINT).unwrap()];
-        let endpoints = Endpoints::new(raft.handle(), own, None);
+        let endpoints = Endpoints::new(
+            raft.handle(),
+            own,
+            config.spark.launch.master.is_some(),
+            None,
+        );
         let mut service = ServiceOptions::new(NodeId(1), "libra", endpoints);
         service.config = Arc::new(config);
         let service = BackgroundService::start(

@@ -13,8 +13,8 @@ pub enum Change {
     Settings,
     /// Tokens that Libra has issued have changed.
     Tokens,
-    /// Spark applications that Libra launches have changed.
-    Applications,
+    /// Server groups, or Spark servers that Libra launches, have changed.
+    Servers,
     /// A batch has changed.
     Batch(BatchId),
 }

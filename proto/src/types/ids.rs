@@ -171,6 +171,18 @@ text_id!(
 );
 
 text_id!(
+    /// The name of a server group. It becomes a part of the names of pods and sessions.
+    ServerGroupName,
+    "server group name",
+    "^[a-z][a-z0-9-]{0,23}$",
+    |bytes| {
+        bytes.len() <= 24
+            && bytes.first().is_some_and(u8::is_ascii_lowercase)
+            && bytes.iter().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    }
+);
+
+text_id!(
     /// The name of an uploaded file. Batches refer to it as `libra:{name}`.
     FileName,
     "file name",

@@ -9,8 +9,8 @@
 /// released version knows a command or a record, any change to what `apply` does with it needs a new level.
 ///
 /// - 10: the previous released version, 48bcabc.
-/// - 11 to 14: the changes that have a constant with this value.
-pub const FEATURE_LEVEL: u32 = 14;
+/// - 11 to 15: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 15;
 
 /// From this feature level on, a restore takes over the tokens of the backup.
 pub const RESTORED_TOKENS_LEVEL: u32 = 11;
@@ -36,6 +36,9 @@ pub const REUSE_LEVEL: u32 = 14;
 
 /// From this feature level on, the registry has the sessions and cursors of Thrift clients.
 pub const THRIFT_LEVEL: u32 = 14;
+
+/// From this feature level on, the registry has server groups, and sessions move for load.
+pub const SERVER_GROUPS_LEVEL: u32 = 15;
 
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;

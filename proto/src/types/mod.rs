@@ -14,6 +14,7 @@ mod locks;
 mod pool_terms;
 mod reserves;
 mod reuse;
+mod servers;
 mod session_state;
 mod setting;
 mod totals;
@@ -26,7 +27,10 @@ pub use demand::{EndpointDemand, EntryState, PoolDemand, QueueEntry, QueueId};
 pub use error_class::ErrorClass;
 pub use fair_share::{PoolShare, compare_pools, shares};
 pub use grants::{EVERYONE, GrantError, Naming, RIGHTS};
-pub use ids::{BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, SessionId, UserName};
+pub use ids::{
+    BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
+    UserName,
+};
 pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
@@ -35,5 +39,9 @@ pub use reserves::{
     PREEMPT_AFTER_ALLOWED, default_reserve, fit_reserves, free_for_pool, preempt_after_ms,
 };
 pub use reuse::ReuseRequest;
-pub use session_state::{LOST_OBJECT, MAX_SESSION_STATE_BYTES};
+pub use servers::{
+    DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_endpoint, group_name, parked_endpoint,
+    session_of_endpoint, stored_group,
+};
+pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;

@@ -16,3 +16,9 @@ impl StatementRecord {
             .or(session.incarnation.as_ref())
     }
 }
+
+/// The kind of a session's object that says that the session has cached data on its server.
+pub const CACHE_OBJECT: &str = "cache";
+
+/// The kind of a session's object that names a file that its client has uploaded.
+pub const UPLOAD_OBJECT: &str = "upload";

@@ -5,15 +5,30 @@
 //! those that they have, and are closed then. No state is copied: a user who had state there is refused once.
 
 use libra_proto::registry::{DefaultSession, Mode, SessionRecord};
+use libra_proto::types::DEFAULT_GROUP;
 
 use super::lost_state;
 use super::records::SHARED_SESSION;
 use super::state::Registry;
 
-/// Whether the id has the form `default@<user>`.
-pub(super) fn is_user_default(id: &str) -> bool {
+/// The name of the session that `default` means for the pools of a server group: `default`, or `default.<group>`.
+pub fn default_session_name(group: &str) -> String {
+    match group {
+        DEFAULT_GROUP => SHARED_SESSION.to_owned(),
+        group => format!("{SHARED_SESSION}.{group}"),
+    }
+}
+
+/// Whether the id has the form of a [`default_session_name`].
+pub fn is_shared_default(id: &str) -> bool {
     let rest = id.strip_prefix(SHARED_SESSION);
-    rest.is_some_and(|rest| rest.starts_with('@'))
+    rest.is_some_and(|it| it.is_empty() || it.starts_with('.') && !it.contains('@'))
+}
+
+/// Whether the id is a [`default_session_name`], followed by `@<user>`.
+pub(super) fn is_user_default(id: &str) -> bool {
+    id.split_once('@')
+        .is_some_and(|(name, _)| is_shared_default(name))
 }
 
 /// Whether the session counts towards `limits.client-sessions`.
@@ -46,7 +61,8 @@ impl Registry {
     /// Whether `default` means the session `id`, with one of the values of `session.default`.
     pub(super) fn is_default(&self, id: &str) -> bool {
         id == SHARED_SESSION
-            || self.default_session() != DefaultSession::Unspecified && is_user_default(id)
+            || self.default_session() != DefaultSession::Unspecified
+                && (is_user_default(id) || is_shared_default(id))
     }
 
     /// Whether `default` would mean the session `id` only with the other value of `session.default`.
@@ -54,7 +70,7 @@ impl Registry {
         match self.default_session() {
             DefaultSession::Unspecified => false,
             DefaultSession::Shared => is_user_default(id),
-            DefaultSession::PerUser => id == SHARED_SESSION,
+            DefaultSession::PerUser => is_shared_default(id),
         }
     }
 

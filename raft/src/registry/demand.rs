@@ -120,10 +120,10 @@ impl Registry {
 
     /// Number of slots that the endpoint has; 0 before the settings are committed.
     pub fn slots_of(&self, endpoint: &str) -> u32 {
-        let own = self.endpoint(endpoint).map_or(0, |endpoint| endpoint.slots);
-        match (own, self.records.settings) {
-            (0, settings) => settings.map_or(0, |settings| settings.slots),
-            (own, _) => own,
+        match self.server_at(endpoint) {
+            Some(server) if server.slots != 0 => server.slots,
+            Some(server) if !server.is_fixed() => self.slots_of_group(server.group()),
+            _ => self.settings().map_or(0, |settings| settings.slots),
         }
     }
 

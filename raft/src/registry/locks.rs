@@ -79,15 +79,12 @@ impl Registry {
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
     pub fn is_gone(&self, owner: &LockOwner) -> bool {
         if !owner.application_id.is_empty() {
-            let is_removed = !self
-                .records
-                .applications
-                .contains_key(&owner.application_id);
+            let is_removed = self.server(&owner.application_id).is_none();
             let silence_ms = self.clock_ms().saturating_sub(owner.heard_at_ms);
             return is_removed && (owner.locks.is_empty() || silence_ms < PROVEN_END_WITHIN_MS);
         }
         let Ok(batch) = owner.server.parse::<BatchId>() else {
-            return owner.locks.is_empty() && self.endpoint(&owner.server).is_none();
+            return owner.locks.is_empty() && self.server(&owner.server).is_none();
         };
         match self.batch(batch) {
             Some(batch) if !batch.state().has_ended() => false,

@@ -28,6 +28,7 @@ mod reserves;
 mod retention;
 mod reuse;
 mod revive;
+mod servers;
 mod snapshot;
 mod state;
 mod statement_limits;
@@ -41,11 +42,13 @@ mod tests;
 
 pub use batches::{MissingCopy, WAITS_FOR_ANSWER};
 pub use cluster::{UnderReplicated, UnderReplicatedPage};
+pub use default_sessions::{default_session_name, is_shared_default};
 pub use error::RestoreError;
 pub use queries::{PoolLoad, StatementCounts, Totals};
 pub use records::{
     DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, LIVY_LEVEL, OLDEST_LEVEL, RESTORED_TOKENS_LEVEL,
     SHARED_SESSION, holds_slot, session_key,
 };
+pub use servers::SessionDemand;
 pub use state::Registry;
 pub use waiting::{WaitReason, Waiting};

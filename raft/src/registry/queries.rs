@@ -1,14 +1,12 @@
 //! Queries about sessions, statements, pools and totals.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ApplicationRecord, ApplicationState, ChosenSettings, CleanupRecord, EndpointRecord, Grant,
-    GrantRecord, Incarnation, Mode, PoolRecord, SessionRecord, SessionStateRecord, Settings,
-    StatementRecord, TokenRecord, UserRecord,
+    ChosenSettings, CleanupRecord, Grant, GrantRecord, Incarnation, Mode, PoolRecord,
+    SessionRecord, SessionStateRecord, Settings, StatementRecord, TokenRecord, UserRecord,
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
@@ -94,15 +92,6 @@ impl Registry {
         self.records.pools.get(name)
     }
 
-    /// The Spark Connect endpoints, by name.
-    pub fn endpoints(&self) -> impl Iterator<Item = &EndpointRecord> {
-        self.records.endpoints.values()
-    }
-
-    pub fn endpoint(&self, name: &str) -> Option<&EndpointRecord> {
-        self.records.endpoints.get(name)
-    }
-
     /// Whether any statement was ever accepted.
     pub fn has_accepted_statements(&self) -> bool {
         self.records.last_job != 0
@@ -139,36 +128,6 @@ impl Registry {
     /// Registry time and log index of the last change of settings, pools, grants or users.
     pub fn settings_changed_at(&self) -> (u64, u64) {
         self.settings_changed_at
-    }
-
-    /// The Spark applications that Libra launches, including those that are ending.
-    pub fn applications(&self) -> impl Iterator<Item = &ApplicationRecord> {
-        self.records.applications.values()
-    }
-
-    /// The application with this id, which was assigned by Libra, not by Spark.
-    pub fn application(&self, id: &str) -> Option<&ApplicationRecord> {
-        self.records.applications.get(id)
-    }
-
-    /// The standby application for a new session with these settings. An application that is ready is preferred. `None`
-    /// if no standby application has these settings.
-    pub(super) fn standby(&self, conf: &BTreeMap<String, String>) -> Option<&ApplicationRecord> {
-        let fitting = self.applications().filter(|application| {
-            application.session_id.is_empty()
-                && application.state() != ApplicationState::Ending
-                && application.conf == *conf
-        });
-        let is_ready = |application: &&ApplicationRecord| {
-            let ready = application.state() == ApplicationState::Ready;
-            (ready, application.warm, Reverse(application.since_ms))
-        };
-        fitting.max_by_key(is_ready)
-    }
-
-    /// Number of applications whose driver is lost and may still run.
-    pub(super) fn lost_applications(&self) -> usize {
-        self.applications().filter(|it| it.lost).count()
     }
 
     /// The live sessions on an endpoint.

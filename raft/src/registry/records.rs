@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ApplicationRecord, BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, EndpointRecord,
-    FileRecord, FolderVersions, GrantRecord, LockOwner, NodeRecord, PastKey as PastKeyRecord,
-    PoolRecord, RequestRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
+    BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
+    GrantRecord, LockOwner, NodeRecord, PastKey as PastKeyRecord, PoolRecord, RequestRecord,
+    ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
     SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
 };
 pub(super) use libra_proto::types::POOL_LIMIT_LEVEL;
@@ -56,15 +56,17 @@ pub(super) struct Records {
     pub(super) chosen_settings: Option<ChosenSettings>,
     pub(super) nodes: BTreeMap<u64, NodeRecord>,
     pub(super) pools: BTreeMap<String, PoolRecord>,
-    pub(super) endpoints: BTreeMap<String, EndpointRecord>,
     /// Tokens by id, including expired and revoked ones.
     pub(super) tokens: BTreeMap<String, TokenRecord>,
     /// Granted and missing rights, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
     /// The users who have sent statements.
     pub(super) users: BTreeMap<String, UserRecord>,
-    /// Spark applications, by the id that Libra has assigned.
-    pub(super) applications: BTreeMap<String, ApplicationRecord>,
+    /// Fixed and launched Spark servers, by id.
+    pub(super) servers: BTreeMap<String, ServerRecord>,
+    /// The number in the id of the last elastic server; 0 = none yet.
+    pub(super) last_server: u64,
+    pub(super) server_groups: BTreeMap<String, ServerGroupRecord>,
     pub(super) sessions: BTreeMap<String, Arc<SessionRecord>>,
     /// The state of Spark sessions, by the id of the session.
     pub(super) session_states: BTreeMap<String, Arc<SessionStateRecord>>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{PoolRecord, StatementRecord};
-use libra_proto::types::{PoolShare, fit_reserves, free_for_pool, shares};
+use libra_proto::types::{PoolShare, free_for_pool, shares};
 
 use super::indexes::Endpoint;
 use super::records::has_intent;
@@ -13,22 +13,16 @@ use super::state::Registry;
 const YOUNG_FOR_MS: u64 = 10_000;
 
 impl Registry {
-    /// The reserved slots of each pool that wants some on the endpoint. The application of a single session has none.
+    /// The reserved slots of each pool that wants some on the endpoint. An exclusive server has none.
     pub fn slot_reserves(&self, endpoint: &str) -> Vec<(&PoolRecord, u32)> {
-        let is_shared = self.endpoint(endpoint).is_some();
-        let pools: Vec<_> = self
-            .pools()
-            .filter(|it| is_shared && it.reserved_slots > 0)
-            .collect();
-        let configured: Vec<u32> = pools.iter().map(|it| it.reserved_slots).collect();
-        pools
-            .into_iter()
-            .zip(fit_reserves(self.slots_of(endpoint), &configured))
-            .collect()
+        let server = self.shared_server(endpoint);
+        server.map_or_else(Vec::new, |it| {
+            self.reserves_in_group(it.group(), self.slots_of(endpoint))
+        })
     }
 
     /// How many free slots of the endpoint the pool may take. The pool's own limit does not matter here.
-    pub(super) fn free_slots(&self, endpoint: &str, pool: &str) -> u32 {
+    pub fn free_slots(&self, endpoint: &str, pool: &str) -> u32 {
         let reserves = self.unused_reserves(endpoint);
         let free = self
             .slots_of(endpoint)

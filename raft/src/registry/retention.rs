@@ -5,8 +5,8 @@ use std::sync::Arc;
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
-use super::default_sessions::{counts_as_client, is_of_thrift};
-use super::records::{SHARED_SESSION, is_streaming, text_bytes};
+use super::default_sessions::{counts_as_client, is_of_thrift, is_shared_default};
+use super::records::{is_streaming, text_bytes};
 use super::state::Registry;
 
 /// Maximum size of the texts of all ended statements, in bytes. Beyond this, the oldest statements are removed early.
@@ -17,6 +17,9 @@ const MIN_CODE_RETENTION_MS: u64 = 3_600_000;
 /// Minimum time without calls from a client, in milliseconds, before its session can be closed to make room for
 /// another client.
 const MIN_ABANDONED_IDLE_MS: u64 = 600_000;
+
+/// A parked session costs Spark nothing, so in SHARED mode it outlasts a night.
+const MIN_PARKED_TIMEOUT_MS: u64 = 86_400_000;
 
 impl Registry {
     /// Returns at most `limit` overdue statements. Statements whose timeout has passed come first, starting with the
@@ -84,16 +87,16 @@ impl Registry {
         if self.is_superseded(&session.session_id) {
             return Some(session.last_activity_ms);
         }
-        let shared = session.mode() == Mode::Shared && session.session_id == SHARED_SESSION;
+        let shared = session.mode() == Mode::Shared && is_shared_default(&session.session_id);
         // The end of an application would end the Thrift sessions in it.
         let is_host = !session.application_id.is_empty()
             && self.live_sessions_at(&session.endpoint).any(is_of_thrift);
         let may_time_out = !shared && !is_host && session.idle_timeout_ms != 0;
-        may_time_out.then(|| {
-            session
-                .last_activity_ms
-                .saturating_add(session.idle_timeout_ms)
-        })
+        let mut timeout_ms = session.idle_timeout_ms;
+        if session.is_parked() && session.mode() == Mode::Shared {
+            timeout_ms = timeout_ms.max(MIN_PARKED_TIMEOUT_MS);
+        }
+        may_time_out.then(|| session.last_activity_ms.saturating_add(timeout_ms))
     }
 
     /// Whether the session has queued or running statements. Streaming queries do not count: if a client makes no

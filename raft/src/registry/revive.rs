@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    ApplicationRecord, ApplicationState, BatchRecord, BatchState, CleanupRecord, Incarnation,
-    Rejection, RejectionCode, Restored, SessionRecord, SessionReset, SessionState, Settings,
-    StatementRecord, StatementState, TokenRecord, Unreachable,
+    BatchRecord, BatchState, CleanupRecord, Incarnation, Rejection, RejectionCode, Restored,
+    ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset, SessionState,
+    Settings, StatementRecord, StatementState, TokenRecord, Unreachable,
 };
-use libra_proto::types::{BatchId, ErrorClass, JobId};
+use libra_proto::types::{BatchId, DEFAULT_GROUP, ErrorClass, JobId, parked_endpoint};
 use uuid::Uuid;
 
 use super::error::reject;
@@ -50,7 +50,8 @@ pub(super) fn revive(
         pools: backup.pools.len() as u64,
         ..Restored::default()
     };
-    let moved = moved_endpoints(&backup, plan);
+    let server_groups = server_groups(present, &backup);
+    let moved = moved_endpoints(&backup, &server_groups, plan);
     let cleanups = cleanups(&backup, &moved);
     let mut revival = Revival {
         present,
@@ -60,16 +61,16 @@ pub(super) fn revive(
         busy: cleanups.values().map(|c| c.session_id.clone()).collect(),
     };
     let mut sessions = present.sessions.clone();
-    let mut applications = present.applications.clone();
+    let mut servers = present.servers.clone();
     for (id, session) in &backup.sessions {
         let (mut session, lives) = revival.session(Arc::unwrap_or_clone(Arc::clone(session)))?;
         summary.sessions_reopened += u64::from(lives);
         // The old driver belongs to the old cluster, so the session gets a new application.
         let old = std::mem::take(&mut session.application_id);
-        if let Some(old) = backup.applications.get(&old).filter(|_| lives) {
+        if let Some(old) = backup.servers.get(&old).filter(|_| lives) {
             let application = launched_anew(old, &session, plan.now);
             session.application_id.clone_from(&application.id);
-            applications.insert(application.id.clone(), application);
+            servers.insert(application.id.clone(), application);
         }
         sessions.insert(id.clone(), Arc::new(session));
     }
@@ -96,7 +97,9 @@ pub(super) fn revive(
         users: backup.users,
         tokens: tokens(present, backup.tokens),
         sessions,
-        applications,
+        servers,
+        server_groups,
+        last_server: present.last_server.max(backup.last_server),
         statements,
         last_batch: backup.last_batch.saturating_add(JOBS_SKIPPED),
         batches: ended_batches(backup.batches, plan.now),
@@ -132,16 +135,17 @@ fn tokens(
 }
 
 /// Creates an application with the settings of the old one. It still has to be launched.
-fn launched_anew(old: &ApplicationRecord, session: &SessionRecord, now: u64) -> ApplicationRecord {
-    ApplicationRecord {
+fn launched_anew(old: &ServerRecord, session: &SessionRecord, now: u64) -> ServerRecord {
+    ServerRecord {
         // The id of the Spark session is unique, so the application can have the same id.
         id: session.spark_session_id.clone(),
         revision: 1,
-        state: ApplicationState::Starting.into(),
+        state: ServerState::Starting.into(),
         since_ms: now,
         session_id: session.session_id.clone(),
         conf: old.conf.clone(),
-        ..ApplicationRecord::default()
+        server_group: old.server_group.clone(),
+        ..ServerRecord::default()
     }
 }
 
@@ -160,16 +164,44 @@ fn up_nodes(present: &Records) -> Load {
     up.map(|node| (node.node_id, 0)).collect()
 }
 
+/// The groups of the new cluster, and those that only the backup has. The new cluster decides what `default` is.
+fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, ServerGroupRecord> {
+    let mut groups = present.server_groups.clone();
+    for group in backup
+        .server_groups
+        .values()
+        .filter(|it| it.name != DEFAULT_GROUP)
+    {
+        groups
+            .entry(group.name.clone())
+            .or_insert_with(|| ServerGroupRecord {
+                name: group.name.clone(),
+                revision: 1,
+                settings: group.settings.clone(),
+                ..ServerGroupRecord::default()
+            });
+    }
+    groups
+}
+
 /// Endpoints in the backup that the new cluster does not have, each with the endpoint that replaces it.
-fn moved_endpoints(backup: &Records, plan: &Plan) -> BTreeMap<String, String> {
+fn moved_endpoints(
+    backup: &Records,
+    groups: &BTreeMap<String, ServerGroupRecord>,
+    plan: &Plan,
+) -> BTreeMap<String, String> {
     let sessions = backup.sessions.values();
     let shared = sessions.filter(|session| session.application_id.is_empty());
+    let parked = shared.clone().filter_map(|session| {
+        let settings = groups.get(session.group())?.settings.as_ref()?;
+        (!settings.exclusive).then(|| (session.endpoint.clone(), parked_endpoint(session.group())))
+    });
     let all: BTreeSet<&String> = shared.map(|session| &session.endpoint).collect();
     let gone = all
         .into_iter()
         .filter(|name| !plan.endpoints.contains(name));
     let instead = plan.endpoints.iter().cycle();
-    gone.cloned().zip(instead.cloned()).collect()
+    gone.cloned().zip(instead.cloned()).chain(parked).collect()
 }
 
 /// Returns the clean-ups for all operations that may still run in Spark: those in the backup, and one for each
@@ -191,6 +223,12 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
     let known = known.map(|(job, cleanup)| (*job, cleanup.clone()));
     known
         .chain(left)
+        .filter(|(_, it)| {
+            !backup
+                .servers
+                .get(&it.endpoint)
+                .is_some_and(ServerRecord::is_elastic)
+        })
         .filter(|(_, cleanup)| !moved.contains_key(&cleanup.endpoint))
         .collect()
 }

@@ -29,11 +29,11 @@ impl Registry {
         let header = Entity::Header(header(&records));
         let nodes = records.nodes.into_values().map(Entity::Node);
         let pools = records.pools.into_values().map(Entity::Pool);
-        let endpoints = records.endpoints.into_values().map(Entity::Endpoint);
+        let servers = records.servers.into_values();
+        let (fixed, launched): (Vec<_>, Vec<_>) = servers.partition(|it| it.is_fixed());
         let tokens = records.tokens.into_values().map(Entity::Token);
         let grants = records.grants.into_values().map(Entity::Grant);
         let users = records.users.into_values().map(Entity::User);
-        let applications = records.applications.into_values();
         let sessions = records.sessions.into_values();
         let states = records.session_states.into_values();
         let statements = records.statements.into_values();
@@ -47,11 +47,12 @@ impl Registry {
         std::iter::once(header)
             .chain(nodes)
             .chain(pools)
-            .chain(endpoints)
+            .chain(fixed.into_iter().map(|it| Entity::Endpoint(it.into())))
             .chain(tokens)
             .chain(grants)
             .chain(users)
-            .chain(applications.map(Entity::Application))
+            .chain(records.server_groups.into_values().map(Entity::ServerGroup))
+            .chain(launched.into_iter().map(Entity::Server))
             .chain(sessions.map(|session| Entity::Session(Arc::unwrap_or_clone(session))))
             .chain(states.map(|state| Entity::SessionState(Arc::unwrap_or_clone(state))))
             .chain(statements.map(|statement| Entity::Statement(Arc::unwrap_or_clone(statement))))
@@ -197,6 +198,7 @@ fn header(records: &Records) -> SnapshotHeader {
         epoch_floor: records.epoch_floor,
         chosen_settings: records.chosen_settings.clone(),
         last_batch: records.last_batch,
+        last_server: records.last_server,
     }
 }
 
@@ -217,6 +219,7 @@ fn records_of(header: &SnapshotHeader, known_level: u32) -> Result<Records, Rest
         settings: header.settings,
         chosen_settings: header.chosen_settings.clone(),
         last_batch: header.last_batch,
+        last_server: header.last_server,
         ..Records::default()
     })
 }
@@ -235,7 +238,7 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
         Entity::Pool(pool) => insert(&mut records.pools, pool.name.clone(), pool, "pool"),
         Entity::Endpoint(endpoint) => {
             let name = endpoint.name.clone();
-            insert(&mut records.endpoints, name, endpoint, "endpoint")
+            insert(&mut records.servers, name, endpoint.into(), "endpoint")
         }
         Entity::Token(token) => insert(&mut records.tokens, token.id.clone(), token, "token"),
         Entity::Grant(record) => {
@@ -251,10 +254,8 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
             records.folder_versions = Some(versions);
             Ok(())
         }
-        Entity::Application(application) => {
-            let id = application.id.clone();
-            insert(&mut records.applications, id, application, "application")
-        }
+        Entity::Server(it) => insert(&mut records.servers, it.id.clone(), it, "server"),
+        Entity::ServerGroup(it) => insert(&mut records.server_groups, it.name.clone(), it, "group"),
         Entity::Session(session) => {
             check_session(&session)?;
             let id = session.session_id.clone();

@@ -45,7 +45,7 @@ impl Registry {
     fn check_applications(&self) -> Result<(), Violation> {
         for session in self.records.sessions.values() {
             let id = &session.application_id;
-            let owner = self.application(id).map(|it| &it.session_id);
+            let owner = self.server(id).map(|it| &it.session_id);
             if !id.is_empty() && owner != Some(&session.session_id) {
                 return violation(
                     &session.session_id,
@@ -53,7 +53,10 @@ impl Registry {
                 );
             }
         }
-        for application in self.applications().filter(|it| !it.session_id.is_empty()) {
+        for application in self
+            .launched_servers()
+            .filter(|it| !it.session_id.is_empty())
+        {
             let session = self.records.sessions.get(&application.session_id);
             if session.is_none_or(|session| session.application_id != application.id) {
                 return violation(

@@ -137,6 +137,10 @@ impl Upstreams {
                 Some(record) => record,
                 None => {
                     may_open(state, ids, method)?;
+                    let new = NewClientSession {
+                        needs_server: true,
+                        ..new
+                    };
                     self.service.open_client_session(caller, &id, new).await?
                 }
             };

@@ -134,10 +134,11 @@ pub(crate) async fn create(
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-    let (conf, notes) = without_ignored(&service.config(), body.resources.conf());
+    let pool = call.pool(service, body.resources.queue.as_deref());
+    let (conf, notes) = without_ignored(service, &call.caller, &pool, body.resources.conf());
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
-        pool: call.pool(service, body.resources.queue.as_deref()),
+        pool,
         conf,
         livy: Some(LivySession {
             name: body.resources.name.unwrap_or_default(),

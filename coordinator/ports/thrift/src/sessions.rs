@@ -229,11 +229,12 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
 
     let mut conf = given.clone();
     conf.retain(|key, _| !SERVER_PREFIXES.iter().any(|it| key.starts_with(it)));
-    let (conf, notes) = without_ignored(&service.config(), conf);
     let pool = POOL_KEYS.iter().find_map(|key| given.get(*key).cloned());
+    let pool = pool.unwrap_or_else(|| service.default_pool(&caller));
+    let (conf, notes) = without_ignored(service, &caller, &pool, conf);
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
-        pool: pool.unwrap_or_else(|| service.default_pool(&caller)),
+        pool,
         conf,
         thrift: Some(ThriftSession {
             first_sequence: call.sequence,

@@ -139,9 +139,12 @@ fn write(
     let mut buffer = writer.begin(info);
     for mut record in registry.snapshot() {
         state.update(&record.encode_length_delimited_to_vec());
-        if let Some(Entity::Application(application)) = &mut record.entity {
+        if let Some(Entity::Server(server)) = &mut record.entity {
             // The driver and its token are left out, because they belong to this cluster only.
-            (application.launch, application.driver) = (None, None);
+            (server.launch, server.driver) = (None, None);
+        }
+        if let Some(Entity::ServerGroup(group)) = &mut record.entity {
+            group.released_uploads.clear();
         }
         let is_left_out = request.without_tokens && matches!(record.entity, Some(Entity::Token(_)));
         if is_left_out || !count(&record, &mut done) {
@@ -208,11 +211,12 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::PastKey(_)
             | Entity::UsageDay(_)
             | Entity::Grant(_)
+            | Entity::ServerGroup(_)
             | Entity::User(_)
             | Entity::Batch(_)
             | Entity::PastBatch(_),
         ) => true,
-        Some(Entity::Application(application)) => !application.session_id.is_empty(),
+        Some(Entity::Server(server)) => server.is_elastic() || !server.session_id.is_empty(),
         Some(Entity::Pool(_)) => {
             done.pools += 1;
             true

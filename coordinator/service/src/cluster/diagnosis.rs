@@ -105,7 +105,10 @@ impl Service {
         let mut readers = self.inner.options.endpoints.names();
         readers.retain(is_reader);
         let launch = &self.own_config().spark.launch;
-        if self.own_config().launches() && launch.deploy_mode() == DeployMode::Client {
+        let has_launched = self.view(|it| it.launched_servers().next().is_some());
+        if (has_launched || self.own_config().launches())
+            && launch.deploy_mode() == DeployMode::Client
+        {
             readers.extend(launch.master.clone());
         }
         readers
@@ -178,10 +181,11 @@ impl Service {
                 ..self.view(|registry| registry_facts(registry, &name))
             }
         };
-        options
-            .endpoints
-            .names()
+        // Libra itself gives launched servers their plug-in and their settings.
+        let (fixed, names) = (options.endpoints.fixed(), options.endpoints.names());
+        names
             .into_iter()
+            .filter(|it| fixed.contains(it))
             .map(diagnose)
             .collect()
     }

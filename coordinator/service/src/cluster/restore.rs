@@ -234,7 +234,7 @@ impl ActiveRestore<'_> {
             restore_id: self.restore_id.clone(),
             parts: self.parts,
             abandon: false,
-            endpoints: self.service.inner.options.endpoints.names(),
+            endpoints: self.service.inner.options.endpoints.fixed(),
             unreachable: self.service.unreachable(),
             seed: Uuid::new_v4().into_bytes().to_vec(),
             cluster_name: info

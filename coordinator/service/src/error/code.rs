@@ -178,6 +178,15 @@ table! {
     /// The cluster needs at least one endpoint.
     LastEndpoint: "last-endpoint", 409, "The endpoint is the last one",
         "add another endpoint first: libra admin endpoints add";
+    ServerGroupNotFound: "server-group-not-found", 404, "No such server group",
+        "libra admin server-groups list shows the groups";
+    ServerGroupInUse: "server-group-in-use", 409, "The server group is in use",
+        "give its pools another group (libra admin pools set NAME --server-group default), and let its statements end";
+    /// Only for an exclusive group. In other groups, statements wait.
+    ServerGroupFull: "server-group-full", 429, "The server group has all its servers",
+        "close a session, or raise the limit: libra admin server-groups set NAME --max N";
+    OtherServerGroup: "other-server-group", 400, "The pool belongs to another server group",
+        "open another session for this pool: a session stays in the server group of its first pool";
     /// Without this token nobody could administer the cluster.
     LastAdmin: "last-admin", 409, "It is the last way in for administrators",
         "create another token first: libra admin tokens create --user NAME --role admin";

@@ -95,6 +95,18 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             let message = format!("`{subject}` is the only endpoint: add another one first");
             ServiceError::new(ErrorCode::LastEndpoint, message).with("endpoint", subject)
         }
+        RejectionCode::ServerGroupInUse => {
+            let message = match rejection.allowed.join(", ").as_str() {
+                "" => format!("the server group `{subject}` still has statements"),
+                pools => format!("these pools name the server group `{subject}`: {pools}"),
+            };
+            ServiceError::new(ErrorCode::ServerGroupInUse, message)
+        }
+        RejectionCode::OtherServerGroup => {
+            let groups = rejection.allowed.join("`, but the session is in `");
+            let message = format!("pool `{subject}` runs in the server group `{groups}`");
+            ServiceError::new(ErrorCode::OtherServerGroup, message).with("pool", subject)
+        }
         code => match same_name(code) {
             Some(code) => {
                 let message = format!("{}: `{subject}`", code.kind().title);
@@ -136,7 +148,7 @@ mod tests {
             RejectionCode::Malformed,
             RejectionCode::StaleTerm,
             RejectionCode::StaleBoot,
-            RejectionCode::StaleApplication,
+            RejectionCode::StaleServer,
             RejectionCode::BatchHasDriver,
             RejectionCode::TooManyBatches,
             RejectionCode::DriverRefused,

@@ -65,7 +65,7 @@ impl VisibleChanges {
                 let batch = registry.batch(*id);
                 batch.is_some_and(|batch| self.caller.sees(&batch.user))
             }),
-            Change::Settings | Change::Applications => true,
+            Change::Settings | Change::Servers => true,
         }
     }
 

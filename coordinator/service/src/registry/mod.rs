@@ -172,7 +172,9 @@ impl RaftRegistry {
         let id = SHARED_SESSION.parse().ok()?;
         self.view(|registry| {
             let session = registry.session(&id)?;
-            let endpoint = registry.endpoint(&session.endpoint);
+            let endpoint = registry
+                .server(&session.endpoint)
+                .filter(|it| it.is_fixed());
             let leaves = endpoint.is_some_and(|endpoint| endpoint.draining);
             let is_idle = registry.active_of(&id).next().is_none();
             let wanted = leaves && is_idle && !session.has_state && session.state().is_live();
@@ -180,9 +182,9 @@ impl RaftRegistry {
         })
     }
 
-    /// The Spark Connect endpoints in the registry.
+    /// The fixed servers in the registry.
     pub fn endpoints(&self) -> Vec<EndpointRecord> {
-        self.view(|registry| registry.endpoints().cloned().collect())
+        self.view(|registry| registry.fixed_servers().cloned().map(Into::into).collect())
     }
 
     /// The cluster's settings in the registry.
@@ -364,11 +366,17 @@ impl RegistryPort for RaftRegistry {
     }
 }
 
-/// Returns the Spark settings with which the session's own application was launched; `None` if the session has no
-/// application.
+/// Returns the Spark settings with which the server was launched for this session. Empty for an elastic server,
+/// which has the defaults of all sessions from its launch. `None` for other servers.
 fn launched_with(registry: &Registry, id: &SessionId) -> Option<BTreeMap<String, String>> {
-    let application = &registry.session(id)?.application_id;
-    Some(registry.application(application)?.conf.clone())
+    let session = registry.session(id)?;
+    if registry
+        .server(&session.endpoint)
+        .is_some_and(|it| it.is_elastic())
+    {
+        return Some(BTreeMap::new());
+    }
+    Some(registry.server(&session.application_id)?.conf.clone())
 }
 
 /// Converts the answer to a proposal into the form that the actors expect. A command without an answer may still have

@@ -120,7 +120,7 @@ impl Waiters {
                 }
                 Change::Tokens => state.tokens.send_replace(()),
                 Change::Settings => state.batches.send_replace(()),
-                Change::Applications => {}
+                Change::Servers => {}
             }
         }
     }

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::{BatchKey, Config, Launch, Spark, ignored_commit_protocol};
+use libra_config::{BatchKey, Launch, Spark, ignored_commit_protocol};
 use libra_proto::types::is_job_property;
 
-use crate::FieldError;
+use crate::{Caller, FieldError, Service};
 
 const FIXED: &str = include_str!("fixed_conf.txt");
 const FIXED_PREFIXES: [&str; 17] = [
@@ -50,12 +50,18 @@ const MAX_NOTE_CHARS: usize = 4_096;
 /// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These clients
 /// bring the settings of their former cluster, so their sessions must start with those.
 pub fn without_ignored(
-    config: &Config,
+    service: &Service,
+    caller: &Caller,
+    pool: &str,
     mut conf: BTreeMap<String, String>,
 ) -> (BTreeMap<String, String>, Vec<String>) {
+    let config = service.config();
+    let launch = service
+        .is_exclusive(&service.group_for(caller, pool))
+        .then_some(&config.spark.launch);
     let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     conf.retain(|key, value| {
-        let reason = why_ignored(config, key, value);
+        let reason = why_ignored(launch, key, value);
         if let Some(reason) = reason {
             ignored.entry(reason).or_default().push(key.clone());
         }
@@ -69,13 +75,13 @@ pub fn without_ignored(
 }
 
 /// `None` if the setting counts, or is refused.
-fn why_ignored(config: &Config, key: &str, value: &str) -> Option<&'static str> {
+fn why_ignored(launch: Option<&Launch>, key: &str, value: &str) -> Option<&'static str> {
     if let Some(reason) = ignored_commit_protocol(key, value) {
         Some(reason)
     } else if is_job_property(key) {
         Some("Spark sets them for each job")
-    } else if config.launches() {
-        config.spark.launch.ignored_in_livy_session(key)
+    } else if let Some(launch) = launch {
+        launch.ignored_in_livy_session(key)
     } else {
         is_fixed_conf(key).then_some("all sessions share the Spark servers")
     }

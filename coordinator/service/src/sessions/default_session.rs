@@ -1,14 +1,16 @@
 //! The session `default` in SHARED mode. The setting `session.default` says whether all users share it, or each user
 //! has their own. In the registry, Ann's own has the id `default@ann`.
+//!
+//! Each further server group has a `default` of its own, such as `default.bi`. The pool of a statement selects it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_proto::registry::{CreateSession, DefaultSession, SessionState, Submit, command};
-use libra_proto::types::{SessionId, UserName};
-use libra_raft::registry::{Registry, SHARED_SESSION};
+use libra_proto::types::{DEFAULT_GROUP, SessionId, UserName};
+use libra_raft::registry::{Registry, SHARED_SESSION, default_session_name};
 
-use crate::sessions::names::{names_default, own_default};
+use crate::sessions::names::{name_for, names_default, session_id_of};
 use crate::{Caller, ErrorCode, Service, ServiceError, SessionSnapshot};
 
 impl Service {
@@ -17,9 +19,15 @@ impl Service {
         self.view(Registry::default_session) == DefaultSession::PerUser
     }
 
-    /// Whether `id` is the registry's id of the caller's own `default`. Callers without a login see this id.
-    pub(crate) fn is_own_default(&self, caller: &Caller, id: &SessionId) -> bool {
-        self.has_default_per_user() && own_default(&caller.user).as_ref() == Some(id)
+    /// Whether a statement of this server group can be sent to `id`. Callers without a login see the registry's id of
+    /// their own `default`.
+    pub(crate) fn means_default(&self, caller: &Caller, id: &SessionId, group: &str) -> bool {
+        let name = if self.has_default_per_user() {
+            name_for(&caller.user, id.as_str())
+        } else {
+            id.as_str()
+        };
+        name == SHARED_SESSION || name == default_session_name(group)
     }
 
     /// Reads a session like [`Self::session`]. Clients expect that `default` always exists in SHARED mode. So this call
@@ -36,11 +44,12 @@ impl Service {
             Err(error) if error.code == ErrorCode::SessionNotFound => error,
             other => return other,
         };
-        let may_create = caller.may_run().is_ok() && !caller.accepts_stale;
+        let may_create =
+            name.as_str() == SHARED_SESSION && caller.may_run().is_ok() && !caller.accepts_stale;
         if !may_create || !self.view(|registry| names_default(registry, name)) {
             return Err(error);
         }
-        let Some(create) = self.default_session_command(caller)? else {
+        let Some(create) = self.default_session_command(caller, DEFAULT_GROUP)? else {
             return Err(error);
         };
         match self
@@ -63,11 +72,12 @@ impl Service {
         caller: &Caller,
         submit: &mut Submit,
     ) -> Result<(), ServiceError> {
-        let create = self.default_session_command(caller)?;
-        let own = own_default(&caller.user)
+        let group = self.group_for(caller, &submit.pool);
+        let create = self.default_session_command(caller, &group)?;
+        let shared = default_session_name(&group);
+        let own = session_id_of(&caller.user, &shared)
             .map(String::from)
             .unwrap_or_default();
-        let shared = SHARED_SESSION.to_owned();
         let is_own = create.as_ref().is_some_and(|it| it.session_id == own);
         (submit.session_id, submit.other_default) =
             if is_own { (own, shared) } else { (shared, own) };
@@ -75,23 +85,22 @@ impl Service {
         Ok(())
     }
 
-    /// The command that creates the caller's `default`. `None` for the shared session, which the nodes keep open, unless
-    /// it is missing after a change of `session.default`.
+    /// The command that creates the caller's `default`. `None` for the shared session of the group `default`, which the
+    /// nodes keep open, unless it is missing after a change of `session.default`.
     fn default_session_command(
         &self,
         caller: &Caller,
+        group: &str,
     ) -> Result<Option<CreateSession>, ServiceError> {
+        let name = default_session_name(group);
         let is_missing = |registry: &Registry| {
-            let session = SHARED_SESSION
-                .parse()
-                .ok()
-                .and_then(|id| registry.session(&id));
+            let session = name.parse().ok().and_then(|id| registry.session(&id));
             session
                 .is_none_or(|it| matches!(it.state(), SessionState::Closing | SessionState::Closed))
         };
         let (id, user, timeout) = match self.view(|it| (it.default_session(), is_missing(it))) {
             (DefaultSession::PerUser, _) => {
-                let id = own_default(&caller.user);
+                let id = session_id_of(&caller.user, &name);
                 let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
                 (
                     id.into(),
@@ -99,14 +108,14 @@ impl Service {
                     self.client_idle_timeout(true),
                 )
             }
-            (DefaultSession::Shared, true) => (
-                SHARED_SESSION.to_owned(),
-                UserName::anonymous(),
-                Some(Duration::ZERO),
-            ),
+            (kind, is_missing)
+                if group != DEFAULT_GROUP || kind == DefaultSession::Shared && is_missing =>
+            {
+                (name, UserName::anonymous(), Some(Duration::ZERO))
+            }
             (DefaultSession::Shared | DefaultSession::Unspecified, _) => return Ok(None),
         };
-        self.create_command(id, &user, BTreeMap::new(), timeout, true)
+        self.create_command(id, &user, group, BTreeMap::new(), timeout)
             .map(Some)
     }
 }

@@ -1,11 +1,17 @@
 //! Finds out what sessions would lose if their Spark server went away.
 
 use libra_api::MoveBlocker;
+use libra_config::Config;
+use libra_config::server_groups::has_shared_folder;
 use libra_proto::admin::BlockedSession;
 use libra_proto::registry::{SessionRecord, SessionStateRecord};
-use libra_proto::types::{JobId, LOST_OBJECT};
+use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
+use libra_raft::registry::Registry;
 
 use crate::Service;
+
+/// The plug-in puts this before a value whose key is in its shared folder.
+const ENCRYPTED: &str = "encrypted:";
 
 /// What a session with this state would lose if its Spark server went away.
 pub fn losses(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Vec<MoveBlocker> {
@@ -35,33 +41,77 @@ pub fn losses(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Ve
     lost.collect()
 }
 
+/// Why the session does not leave its server, neither for load nor for a drain. Empty if it can leave.
+pub fn reasons_to_stay(
+    registry: &Registry,
+    config: &Config,
+    session: &SessionRecord,
+) -> Vec<MoveBlocker> {
+    let (Ok(id), Some(server)) = (
+        session.session_id.parse(),
+        registry.server(&session.endpoint),
+    ) else {
+        return Vec::new();
+    };
+    if server.is_forced && server.draining {
+        return Vec::new();
+    }
+    let state = registry.session_state(&id).map(AsRef::as_ref);
+    let mut reasons = losses(session, state);
+    let mut add = |what: String, why: &str| {
+        reasons.push(MoveBlocker {
+            what,
+            why: why.to_owned(),
+        })
+    };
+    for stream in registry
+        .running_of(&id)
+        .filter(|it| it.forwarded.as_ref().is_some_and(|it| it.starts_stream))
+    {
+        add(
+            format!("the streaming query {}", JobId(stream.job)),
+            "it runs on this server; stop it, and start it again",
+        );
+    }
+    let mut objects = state
+        .into_iter()
+        .flat_map(|it| &it.objects)
+        .filter(|it| !it.value.is_empty());
+    // A cache can be computed again. So it does not hold up an operator, who has no other way to empty a fixed server.
+    let is_emptied = server.is_fixed() && registry.is_being_emptied(server);
+    if !is_emptied && objects.clone().any(|it| it.kind == CACHE_OBJECT) {
+        add(
+            "its cached data".to_owned(),
+            "only this server has it; uncache it",
+        );
+    }
+    if server.is_elastic()
+        && objects.any(|it| it.value.starts_with(ENCRYPTED))
+        && !has_shared_folder(config, &server.conf)
+    {
+        add(
+            "its uploads and secrets".to_owned(),
+            "their folder may end with the server; set spark.catalog.warehouse",
+        );
+    }
+    reasons
+}
+
 impl Service {
-    /// The sessions that do not leave a drained endpoint, because they would lose something.
+    /// The sessions that do not leave a server, because they would lose something.
     pub fn blocked_sessions(&self, endpoint: &str) -> Vec<BlockedSession> {
+        let config = self.config();
         self.view(|registry| {
-            let stays = |session: &SessionRecord| {
-                let id = session.session_id.parse().ok();
-                let state = id.as_ref().and_then(|id| registry.session_state(id));
-                let mut losses = losses(session, state.map(AsRef::as_ref));
-                let active = id.iter().flat_map(|id| registry.active_of(id));
-                let streams =
-                    active.filter(|it| it.forwarded.as_ref().is_some_and(|it| it.starts_stream));
-                losses.extend(streams.map(|stream| MoveBlocker {
-                    what: format!("the streaming query {}", JobId(stream.job)),
-                    why: "it runs on this server; stop it, and start it again".to_owned(),
-                }));
-                let id = session.session_id.clone();
-                let stays = losses.into_iter().map(move |loss| BlockedSession {
-                    session_id: id.clone(),
-                    loses: loss.what,
-                    reason: loss.why,
-                });
-                stays.collect::<Vec<_>>()
-            };
-            registry
-                .live_sessions_at(endpoint)
-                .flat_map(stays)
-                .collect()
+            let sessions = registry.live_sessions_at(endpoint);
+            let blocked = sessions.flat_map(|session| {
+                let reasons = reasons_to_stay(registry, &config, session).into_iter();
+                reasons.map(|it| BlockedSession {
+                    session_id: session.session_id.clone(),
+                    loses: it.what,
+                    reason: it.why,
+                })
+            });
+            blocked.collect()
         })
     }
 }

@@ -15,7 +15,7 @@ use libra_proto::registry::{
     CloseSession, Mode, Rejection, SessionRecord, SessionState, applied, command,
 };
 use libra_proto::types::{NodeId, SessionId};
-use libra_raft::registry::{Registry, SHARED_SESSION, session_key};
+use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default, session_key};
 use uuid::Uuid;
 
 use crate::sessions::conf::check_conf;
@@ -96,10 +96,20 @@ impl Service {
         caller: &Caller,
         new: NewSession,
     ) -> Result<SessionSnapshot, ServiceError> {
+        self.create_session_in(caller, &self.group_for(caller, ""), new)
+            .await
+    }
+
+    pub(crate) async fn create_session_in(
+        &self,
+        caller: &Caller,
+        group: &str,
+        new: NewSession,
+    ) -> Result<SessionSnapshot, ServiceError> {
         caller.may_run()?;
         self.refuse_while_draining()?;
         let config = self.config();
-        validate(&new, self.launches().then_some(&config.spark))?;
+        validate(&new, self.is_exclusive(group).then_some(&config.spark))?;
         self.check_catalog_settings(caller, new.conf.keys())?;
         if self.mode(caller).await? != Mode::Isolated {
             return Err(ServiceError::mode_shared());
@@ -109,7 +119,7 @@ impl Service {
             .as_ref()
             .map_or_else(|| format!("s-{}", Uuid::new_v4()), ToString::to_string);
         let timeout = new.timeout_minutes.map(|m| Duration::from_secs(m * 60));
-        let mut create = self.create_command(id_text, &caller.user, new.conf, timeout, true)?;
+        let mut create = self.create_command(id_text, &caller.user, group, new.conf, timeout)?;
         create.idempotency_key =
             session_key(&caller.idempotency_key(new.idempotency_key), &new.body_hash);
         let mut has_waited = false;
@@ -132,7 +142,7 @@ impl Service {
                 }
                 // The endpoint was drained or removed after it was chosen. So another one is chosen.
                 Err(error) if error.code == ErrorCode::EndpointNotFound => {
-                    if !self.choose_other_endpoint(&mut create)? {
+                    if !self.place(&mut create)? {
                         return Err(error);
                     }
                 }
@@ -299,7 +309,7 @@ impl Service {
             return Ok(());
         }
         let id = found.record.session_id;
-        let shared = id == SHARED_SESSION && self.mode(caller).await? == Mode::Shared;
+        let shared = is_shared_default(&id) && self.mode(caller).await? == Mode::Shared;
         if shared {
             return Err(ServiceError::mode_shared());
         }

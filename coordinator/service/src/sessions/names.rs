@@ -5,7 +5,7 @@
 
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{SessionId, UserName};
-use libra_raft::registry::{Registry, SHARED_SESSION};
+use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default};
 use uuid::Uuid;
 
 use crate::{Caller, Service};
@@ -18,15 +18,10 @@ pub(crate) fn session_id_of(user: &UserName, name: &str) -> Option<SessionId> {
         .ok()
 }
 
-/// The id of the session that `default` means for the user if `session.default` is `per-user`.
-pub(crate) fn own_default(user: &UserName) -> Option<SessionId> {
-    session_id_of(user, SHARED_SESSION)
-}
-
-/// Whether the name is `default`, and the cluster runs in SHARED mode.
+/// Whether the name is `default` or `default.<group>`, and the cluster runs in SHARED mode.
 pub(crate) fn names_default(registry: &Registry, name: &SessionId) -> bool {
     let mode = registry.settings().map(|settings| settings.mode());
-    name.as_str() == SHARED_SESSION && mode != Some(Mode::Isolated)
+    is_shared_default(name.as_str()) && mode != Some(Mode::Isolated)
 }
 
 /// Returns a UUID for a user name. The UUID replaces the name in a session id that would otherwise be too long.
@@ -35,7 +30,7 @@ fn short_user(user: &UserName) -> Uuid {
 }
 
 /// Returns the name under which the user sees the session `id`. In the user's own sessions, `@user` is left out.
-fn name_for<'a>(user: &UserName, id: &'a str) -> &'a str {
+pub(crate) fn name_for<'a>(user: &UserName, id: &'a str) -> &'a str {
     let without = |owner: &str| id.strip_suffix(owner)?.strip_suffix('@');
     let name = without(user.as_str()).or_else(|| without(&short_user(user).to_string()));
     name.filter(|name| !name.is_empty()).unwrap_or(id)
@@ -46,7 +41,12 @@ fn name_for<'a>(user: &UserName, id: &'a str) -> &'a str {
 pub(crate) fn is_in_session(record: &StatementRecord, session: &SessionId) -> bool {
     let is_own = || {
         let user: Option<UserName> = record.user.parse().ok();
-        user.is_some_and(|user| name_for(&user, &record.session_id) == session.as_str())
+        user.is_some_and(|user| {
+            let name = name_for(&user, &record.session_id);
+            // A statement that is sent to `default` runs in the `default` of its pool's server group.
+            name == session.as_str()
+                || session.as_str() == SHARED_SESSION && is_shared_default(name)
+        })
     };
     record.session_id == session.as_str() || is_own()
 }
@@ -84,7 +84,8 @@ impl Service {
         is_candidate: impl Fn(&SessionRecord) -> bool,
     ) -> SessionId {
         if self.view(|registry| names_default(registry, name)) {
-            let own = own_default(caller.user()).filter(|_| self.has_default_per_user());
+            let own =
+                session_id_of(caller.user(), name.as_str()).filter(|_| self.has_default_per_user());
             return own.unwrap_or_else(|| name.clone());
         }
         let own = caller

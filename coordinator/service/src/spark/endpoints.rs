@@ -7,21 +7,23 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use libra_actors::spark::{CallObserver, Endpoint, EndpointError, StateSource, Unusable};
+use libra_actors::spark::{CallObserver, Endpoint, EndpointError, Unusable};
 use libra_config::{Config, shorten};
 use libra_proto::admin::{self, Reachable};
 use libra_proto::registry::{
-    ApplicationRecord, ApplicationState, CreateSession, EndpointField, EndpointRecord, PutEndpoint,
-    RemoveEndpoint, SeedEndpoints, applied, command,
+    Driver, EndpointField, EndpointRecord, Mode, PutEndpoint, RemoveEndpoint, SeedEndpoints,
+    ServerRecord, ServerState, applied, command,
 };
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 
-use crate::spark::applications::{driver_of, endpoint_of_driver, session_of_endpoint};
 use crate::spark::plugin_state::PluginState;
 use crate::{Caller, ErrorCode, Service, ServiceError};
 
+/// The id of each fixed server begins with this.
+const FIXED_PREFIX: &str = "sc://";
 /// Maximum length of an endpoint's connection string.
 const MAX_CONNECTION_BYTES: usize = 4 << 10;
 /// Parameters of a connection string that contain no secrets. All other parameters are HTTP headers, which may contain
@@ -36,8 +38,14 @@ pub struct Endpoints(Arc<Inner>);
 struct Inner {
     raft: Handle,
     /// The endpoints in this node's configuration file, in the order of the file.
-    own: Vec<Arc<Endpoint>>,
-    hooks: Hooks,
+    own: Vec<Endpoint>,
+    /// Whether `spark.launch.master` is set.
+    has_master: bool,
+    observer: Option<Arc<dyn CallObserver>>,
+    /// What the plug-ins must know, by server group.
+    states: Mutex<BTreeMap<String, Arc<PluginState>>>,
+    /// For each fixed server that shares its catalog, a number for that catalog.
+    catalogs: Mutex<BTreeMap<String, u64>>,
     /// The result of the last attempt to connect, by the name of the endpoint.
     ports: Mutex<BTreeMap<String, PortState>>,
     /// Names of endpoints that accept connections but run nothing, each with the reason.
@@ -102,12 +110,6 @@ impl PortState {
     }
 }
 
-/// What every endpoint gets from this node.
-struct Hooks {
-    observer: Option<Arc<dyn CallObserver>>,
-    state: Arc<dyn StateSource>,
-}
-
 impl std::fmt::Debug for Endpoints {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Endpoints").field(&self.names()).finish()
@@ -117,78 +119,95 @@ impl std::fmt::Debug for Endpoints {
 impl Endpoints {
     /// Combines the endpoints in the registry with `own`, those from this node's configuration file. `observer` is
     /// notified of every call to an endpoint.
-    pub fn new(raft: Handle, own: Vec<Endpoint>, observer: Option<Arc<dyn CallObserver>>) -> Self {
-        let hooks = Hooks {
-            observer,
-            state: Arc::new(PluginState::new(raft.clone())),
-        };
-        let own = own.into_iter();
-        let own = own.map(|endpoint| Arc::new(hooks.add_to(endpoint)));
+    pub fn new(
+        raft: Handle,
+        own: Vec<Endpoint>,
+        has_master: bool,
+        observer: Option<Arc<dyn CallObserver>>,
+    ) -> Self {
         Self(Arc::new(Inner {
             raft,
-            own: own.collect(),
-            hooks,
+            own,
+            has_master,
+            observer,
+            states: Mutex::default(),
+            catalogs: Mutex::default(),
             ports: Mutex::default(),
             dead: Mutex::default(),
         }))
     }
 
-    /// Returns the names of all endpoints in the registry. Those that are also in this node's configuration file come
-    /// first, in the order of the file. If the registry has no endpoints yet, returns the names in the file.
+    /// Whether new sessions of the group `default` go to fixed servers.
+    pub fn uses_fixed_servers(&self, registry: &Registry) -> bool {
+        let is_isolated = registry
+            .settings()
+            .is_some_and(|it| it.mode() == Mode::Isolated);
+        registry.group_settings(DEFAULT_GROUP).is_none() && !(self.0.has_master && is_isolated)
+    }
+
+    /// The shared servers that have an address. Fixed servers are left out if nothing uses them any more.
     pub fn names(&self) -> Vec<String> {
-        self.names_where(|_| true)
-    }
-
-    /// Returns the names of the endpoints with live sessions. If Libra launches the Spark applications, only these
-    /// endpoints are probed.
-    pub fn in_use(&self) -> Vec<String> {
-        let live = |name: &String| {
-            let live = |registry: &Registry| registry.live_sessions_at(name).next().is_some();
-            self.0.raft.view(live)
-        };
-        self.names().into_iter().filter(live).collect()
-    }
-
-    /// Counts Spark applications. Returns three numbers: the applications that belong to sessions, how many of these
-    /// are ready for statements, and the standby applications that are ready for new sessions.
-    pub fn applications(&self) -> [usize; 3] {
-        self.0.raft.view(|registry| {
-            let is_ready = |it: &&ApplicationRecord| it.state() == ApplicationState::Ready;
-            let owned = || {
-                registry
-                    .applications()
-                    .filter(|it| !it.session_id.is_empty())
-            };
-            let free = registry
-                .applications()
-                .filter(|it| it.session_id.is_empty() && it.warm);
-            let ready = owned().filter(is_ready).count();
-            [owned().count(), ready, free.filter(is_ready).count()]
+        self.names_where(|registry, it| {
+            let is_used = || self.uses_fixed_servers(registry) || registry.is_server_in_use(&it.id);
+            it.state() == ServerState::Ready && (it.is_elastic() || it.is_fixed() && is_used())
         })
     }
 
-    /// The applications of sessions that accept calls: the name of the endpoint, and the id of the application.
-    pub fn ready_applications(&self) -> Vec<(String, String)> {
+    /// The ids of all fixed servers.
+    pub fn fixed(&self) -> Vec<String> {
+        self.names_where(|_, it| it.is_fixed())
+    }
+
+    /// [`Self::names`], and the endpoints of the exclusive servers that have a session and accept calls.
+    pub fn with_exclusive(&self) -> Vec<String> {
+        let mut names = self.names();
         self.0.raft.view(|registry| {
             let ready = registry
-                .applications()
-                .filter(|it| it.state() == ApplicationState::Ready);
-            let named = |application: &ApplicationRecord| {
-                let session = registry.session(&application.session_id.parse().ok()?)?;
-                Some((session.endpoint.clone(), application.id.clone()))
-            };
-            ready.filter_map(named).collect()
+                .servers()
+                .filter(|it| it.state() == ServerState::Ready);
+            names.extend(
+                ready
+                    .filter(|it| !it.session_id.is_empty())
+                    .map(ServerRecord::endpoint),
+            );
+        });
+        names
+    }
+
+    /// Whether `default` launches its servers, and its starts do not keep failing. Then it needs no running server.
+    pub fn can_launch(&self) -> bool {
+        self.0.raft.view(|registry| {
+            let failed = registry
+                .server_group(DEFAULT_GROUP)
+                .and_then(|it| it.failed_starts.as_ref());
+            !self.uses_fixed_servers(registry)
+                && failed.is_none_or(|it| it.count < MAX_FAILED_STARTS)
         })
     }
 
-    fn names_where(&self, matches: impl Fn(&EndpointRecord) -> bool) -> Vec<String> {
-        let own = self.0.own.iter().map(|endpoint| endpoint.name());
+    /// Counts exclusive servers: those of sessions, how many of these are ready, and the warm spare ones. `None` unless
+    /// the group `default` is exclusive.
+    pub fn exclusive_servers(&self) -> Option<[usize; 3]> {
+        self.0.raft.view(|registry| {
+            let owned = || registry.servers().filter(|it| !it.session_id.is_empty());
+            let ready = owned().filter(|it| it.state() == ServerState::Ready);
+            let spare = registry.servers().filter(|it| it.is_spare() && it.warm);
+            let is_exclusive =
+                !self.uses_fixed_servers(registry) && !registry.is_elastic(DEFAULT_GROUP);
+            is_exclusive.then(|| [owned().count(), ready.count(), spare.count()])
+        })
+    }
+
+    /// The ids of the matching servers. Those in this node's configuration file come first, in the order of the file. If
+    /// the registry has no servers yet, returns the names in the file.
+    fn names_where(&self, matches: impl Fn(&Registry, &ServerRecord) -> bool) -> Vec<String> {
+        let own = self.0.own.iter().map(Endpoint::name);
         let mut names: Vec<String> = self.0.raft.view(|registry| {
-            if registry.endpoints().next().is_none() {
+            if registry.servers().next().is_none() {
                 return own.clone().map(str::to_owned).collect();
             }
-            let fitting = registry.endpoints().filter(|endpoint| matches(endpoint));
-            fitting.map(|endpoint| endpoint.name.clone()).collect()
+            let fitting = registry.servers().filter(|it| matches(registry, it));
+            fitting.map(|it| it.id.clone()).collect()
         });
         names.sort_by_key(|name| {
             own.clone()
@@ -198,44 +217,84 @@ impl Endpoints {
         names
     }
 
-    /// Finds the endpoint of a session by the endpoint's name. `None` if the endpoint is the session's own
-    /// application, and its driver does not accept calls now.
+    /// Finds the connection for a session's endpoint, or for the id of a server. `None` if no server accepts calls there
+    /// now: the session is parked, or a launched server starts or has ended.
     ///
     /// # Errors
     /// A message that says why this node cannot connect.
     pub fn of_session(&self, name: &str) -> Result<Option<Arc<Endpoint>>, String> {
-        let Some(session) = session_of_endpoint(name) else {
-            return self.find(name).map(Some);
+        let server = self
+            .0
+            .raft
+            .view(|it| it.server_at(name).cloned())
+            .unwrap_or_default();
+        let endpoint = match &server.driver {
+            _ if name.starts_with(FIXED_PREFIX) => self.fixed_endpoint(name, &server)?,
+            Some(driver) if server.state() == ServerState::Ready => endpoint_of_driver(driver)?
+                .with_name(if server.is_elastic() {
+                    name
+                } else {
+                    "application"
+                }),
+            _ => return Ok(None),
         };
-        let driver = self.0.raft.view(|registry| {
-            let application = registry.session(&session)?.application_id.clone();
-            driver_of(registry, &application)
-        });
-        let Some(driver) = driver else {
-            return Ok(None);
-        };
-        let endpoint = endpoint_of_driver(&driver)?;
-        Ok(Some(Arc::new(self.0.hooks.add_to(endpoint))))
+        let endpoint = endpoint.with_state(self.state_of(server.group()));
+        Ok(Some(Arc::new(match &self.0.observer {
+            Some(observer) => endpoint.with_observer(Arc::clone(observer)),
+            None => endpoint,
+        })))
     }
 
-    /// Finds an endpoint by its name. The endpoint must not be a session's own application.
+    /// Like [`Self::of_session`], for callers that need a server now.
     ///
     /// # Errors
     /// A message that says why this node cannot connect.
     pub fn find(&self, name: &str) -> Result<Arc<Endpoint>, String> {
+        self.of_session(name)?
+            .ok_or_else(|| format!("{name} has no address"))
+    }
+
+    fn fixed_endpoint(&self, name: &str, server: &ServerRecord) -> Result<Endpoint, String> {
         if let Some(own) = self.0.own.iter().find(|endpoint| endpoint.name() == name) {
-            return Ok(Arc::clone(own));
+            return Ok(own.clone());
         }
-        let record = self.0.raft.view(|it| it.endpoint(name).cloned());
-        let record = record.unwrap_or_default();
-        if record.has_secrets {
+        if server.has_secrets {
             return Err(format!(
                 "the token or the headers of {name} are missing in `spark.remote` of this node's file"
             ));
         }
-        let endpoint = Endpoint::parse(&format!("{name}/;{}", record.parameters));
-        let endpoint = endpoint.map_err(|error| error.to_string())?;
-        Ok(Arc::new(self.0.hooks.add_to(endpoint)))
+        Endpoint::parse(&format!("{name}/;{}", server.parameters))
+            .map_err(|error| error.to_string())
+    }
+
+    fn state_of(&self, group: &str) -> Arc<PluginState> {
+        let mut states = self.0.states.lock();
+        let state = states.entry(group.to_owned());
+        Arc::clone(state.or_insert_with(|| Arc::new(PluginState::new(self.0.raft.clone(), group))))
+    }
+
+    /// Forgets the health of all other servers.
+    pub fn retain(&self, names: &[String]) {
+        self.0.ports.lock().retain(|name, _| names.contains(name));
+        self.0.dead.lock().retain(|name, _| names.contains(name));
+        self.0
+            .catalogs
+            .lock()
+            .retain(|name, _| names.contains(name));
+    }
+
+    /// Records the catalog that a server reports. `None` = it shares its catalog with no other, or does not say.
+    pub fn set_catalog(&self, name: &str, id: Option<&str>) {
+        let mut catalogs = self.0.catalogs.lock();
+        match id {
+            Some(id) => catalogs.insert(name.to_owned(), xxhash_rust::xxh3::xxh3_64(id.as_bytes())),
+            None => catalogs.remove(name),
+        };
+    }
+
+    /// A number that is equal for servers with the same catalog; see [`Self::set_catalog`].
+    pub fn catalog(&self, name: &str) -> Option<u64> {
+        self.0.catalogs.lock().get(name).copied()
     }
 
     /// Records the result of the last attempt to connect to an endpoint. Returns true if the result differs from the
@@ -262,15 +321,42 @@ impl Endpoints {
         refusing.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The least loaded endpoint that could take over the sessions of the endpoint `name`. `None` if there is none.
+    /// Where the next session of the server `name` can continue, in the same group. `None` if nowhere.
     pub fn other_than(&self, name: &str) -> Option<String> {
-        let names = self.names_where(|endpoint| !endpoint.draining && endpoint.name != name);
-        let up = names
-            .into_iter()
-            .filter(|name| self.is_up(name) == Some(true));
-        self.0
+        let group = self
+            .0
             .raft
-            .view(|registry| up.min_by_key(|name| load_of(registry, name)))
+            .view(|it| it.server(name).map(|it| it.group().to_owned()))?;
+        // An elastic server has answered its warm-up, even if this node has not probed it yet.
+        self.least_loaded(&group, |it| {
+            it.id != name && self.is_up(&it.id).unwrap_or(it.is_elastic())
+        })
+    }
+
+    /// The endpoint of the group's server with the least load. In a tie, the first one wins. If an elastic group has no
+    /// such server, returns the endpoint of its parked sessions.
+    pub(crate) fn least_loaded(
+        &self,
+        group: &str,
+        fits: impl Fn(&ServerRecord) -> bool,
+    ) -> Option<String> {
+        let is_elastic = self.0.raft.view(|registry| registry.is_elastic(group));
+        let is_down = |name: &str| self.is_up(name) == Some(false);
+        let names = self.names_where(|_, it| {
+            let is_member = if is_elastic {
+                it.is_elastic() && !is_down(&it.id)
+            } else {
+                it.is_fixed()
+            };
+            is_member && it.group() == group && it.takes_sessions() && it.warm && fits(it)
+        });
+        let loads = self.0.raft.view(|registry| {
+            names
+                .into_iter()
+                .map(|it| (load_of(registry, &it), it))
+                .collect()
+        });
+        choose(loads, is_down).or_else(|| is_elastic.then(|| parked_endpoint(group)))
     }
 
     /// Records why an endpoint runs nothing although it accepts connections; `None` if the endpoint works. Returns
@@ -302,14 +388,20 @@ impl Endpoints {
     }
 }
 
-impl Hooks {
-    fn add_to(&self, endpoint: Endpoint) -> Endpoint {
-        let endpoint = endpoint.with_state(Arc::clone(&self.state));
-        match &self.observer {
-            Some(observer) => endpoint.with_observer(Arc::clone(observer)),
-            None => endpoint,
-        }
-    }
+/// The connection to a driver. Its port has no TLS, and requires the driver's token.
+fn endpoint_of_driver(driver: &Driver) -> Result<Endpoint, String> {
+    let Driver {
+        host, port, token, ..
+    } = driver;
+    let host = if host.contains(':') && !host.starts_with('[') {
+        &format!("[{host}]")
+    } else {
+        host
+    };
+    Endpoint::parse(&format!(
+        "sc://{host}:{port}/;authorization=Bearer%20{token}"
+    ))
+    .map_err(|error| error.to_string())
 }
 
 /// Returns the endpoints in a node's configuration file, as records for the registry.
@@ -376,37 +468,6 @@ impl Service {
         Some(defect.describe(endpoint))
     }
 
-    /// Chooses the endpoint with the smallest load for the next session. In a tie, the first endpoint wins. An endpoint
-    /// that is down is chosen only if all endpoints are down. The session then starts as soon as its endpoint is back.
-    ///
-    /// # Errors
-    /// When no endpoint takes new sessions.
-    pub(crate) fn next_endpoint(&self) -> Result<String, ServiceError> {
-        let endpoints = &self.inner.options.endpoints;
-        let names = endpoints.names_where(|endpoint| !endpoint.draining);
-        let loads = self.view(|registry| {
-            let load = |name: String| (load_of(registry, &name), name);
-            names.into_iter().map(load).collect::<Vec<_>>()
-        });
-        choose(loads, |name| endpoints.is_up(name) == Some(false)).ok_or_else(|| {
-            let message = "all Spark endpoints are drained: none takes new sessions";
-            ServiceError::new(ErrorCode::NoEndpoint, message)
-        })
-    }
-
-    /// Chooses the endpoint of a new session again, and changes `create` accordingly. Returns false if the endpoint is
-    /// the same as before.
-    ///
-    /// # Errors
-    /// When no endpoint takes new sessions.
-    pub(crate) fn choose_other_endpoint(
-        &self,
-        create: &mut CreateSession,
-    ) -> Result<bool, ServiceError> {
-        let before = std::mem::replace(&mut create.endpoint, self.next_endpoint()?);
-        Ok(create.endpoint != before)
-    }
-
     /// Returns all endpoints with their load, and whether this node can reach them.
     ///
     /// # Errors
@@ -436,6 +497,10 @@ impl Service {
         let record = endpoint_record(connection)
             .map_err(|error| ServiceError::invalid("connection", error.value, error.allowed))?;
         self.seed_endpoints(caller).await?;
+        if !self.view(|registry| self.inner.options.endpoints.uses_fixed_servers(registry)) {
+            let allowed = "none, because Libra launches the servers of the server group `default`";
+            return Err(ServiceError::invalid("connection", record.name, allowed));
+        }
         let name = record.name.clone();
         let is_new = self.recorded_endpoint(&name).is_err();
         if is_new {
@@ -498,6 +563,13 @@ impl Service {
         caller.may_administer()?;
         self.seed_endpoints(caller).await?;
         let name = self.recorded_endpoint(name)?.name;
+        if !name.starts_with(FIXED_PREFIX) {
+            return Err(ServiceError::invalid(
+                "name",
+                name,
+                "a fixed server; a launched one ends when you drain it",
+            ));
+        }
         let remove = command::Kind::RemoveEndpoint(RemoveEndpoint { name, force });
         self.propose(caller, remove).await.map(drop)
     }
@@ -507,7 +579,7 @@ impl Service {
     /// endpoint, and would lack the file's other endpoints.
     async fn seed_endpoints(&self, caller: &Caller) -> Result<(), ServiceError> {
         self.catch_up(caller).await?;
-        if self.view(|registry| registry.endpoints().next().is_none()) {
+        if self.view(|registry| registry.servers().next().is_none()) {
             let endpoints = endpoints_of_file(&self.inner.options.config);
             let seed = command::Kind::SeedEndpoints(SeedEndpoints { endpoints });
             self.propose(caller, seed).await?;
@@ -516,8 +588,8 @@ impl Service {
     }
 
     fn recorded_endpoint(&self, name: &str) -> Result<EndpointRecord, ServiceError> {
-        let record = self.view(|registry| registry.endpoint(name).cloned());
-        record.ok_or_else(|| {
+        let record = self.view(|registry| registry.shared_server(name).cloned());
+        record.map(Into::into).ok_or_else(|| {
             let name = shorten(name);
             let message = format!("there is no endpoint `{name}`");
             ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", name)
@@ -531,7 +603,7 @@ impl Service {
             None => Reachable::Unknown,
         };
         self.view(|registry| {
-            let record = registry.endpoint(name).cloned().unwrap_or_default();
+            let record = registry.server(name).cloned().unwrap_or_default();
             let demand = registry.demand(name);
             let queued = demand.pools.iter().map(|pool| u64::from(pool.eligible));
             admin::Endpoint {

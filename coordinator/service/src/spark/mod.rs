@@ -1,9 +1,11 @@
-//! Spark servers and applications, and what Libra asks them.
+//! Spark servers and server groups, and what Libra asks them.
 
-pub(crate) mod applications;
+pub(crate) mod drivers;
 pub(crate) mod endpoints;
+pub(crate) mod group_load;
 pub(crate) mod locks;
 pub(crate) mod names;
 pub(crate) mod operations;
+pub(crate) mod placement;
 pub(crate) mod plugin_state;
 pub(crate) mod promises;

@@ -86,17 +86,19 @@ impl Service {
             return Err(no_answer());
         };
         let incarnation = record.as_ref().and_then(|it| it.incarnation.as_ref());
+        let group = record
+            .as_ref()
+            .map_or_else(|| self.group_for(caller, ""), |it| it.group().to_owned());
         let endpoint = match (&record, incarnation) {
             (Some(record), Some(_)) => record.endpoint.clone(),
-            _ if self.launches() => {
-                let message = "The session has no Spark application yet: run a statement first";
-                return Err(ServiceError::new(ErrorCode::SessionStarting, message));
-            }
-            _ => self.next_endpoint()?,
+            _ if self.is_exclusive(&group) => String::new(),
+            _ => self.next_endpoint(&group)?,
         };
         let endpoint = self.inner.options.endpoints.of_session(&endpoint);
-        let Ok(Some(endpoint)) = endpoint else {
-            return Err(no_answer());
+        // Completion starts no server.
+        let Some(endpoint) = endpoint.map_err(|_| no_answer())? else {
+            let message = "The session has no Spark server now: run a statement first";
+            return Err(ServiceError::new(ErrorCode::SessionStarting, message));
         };
         let client = Client::new(&endpoint, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;

@@ -15,6 +15,8 @@ use parking_lot::Mutex;
 /// Reads the state from this node's copy of the registry.
 pub(crate) struct PluginState {
     raft: Handle,
+    /// The server group whose servers get this state.
+    group: String,
     last: Mutex<Last>,
 }
 
@@ -26,11 +28,15 @@ struct Last {
 }
 
 impl PluginState {
-    pub(crate) fn new(raft: Handle) -> Self {
-        let state = Arc::new(raft.view(state_of));
+    pub(crate) fn new(raft: Handle, group: &str) -> Self {
+        let state = Arc::new(raft.view(|registry| state_of(registry, group)));
         let seen = state.revision;
         let last = Mutex::new(Last { seen, state });
-        Self { raft, last }
+        Self {
+            raft,
+            group: group.to_owned(),
+            last,
+        }
     }
 }
 
@@ -40,7 +46,7 @@ impl StateSource for PluginState {
         let is_new = |registry: &Registry| revision_of(registry) > last.seen;
         let new = self
             .raft
-            .view(|registry| is_new(registry).then(|| state_of(registry)));
+            .view(|registry| is_new(registry).then(|| state_of(registry, &self.group)));
         if let Some(new) = new {
             last.seen = new.revision;
             let old = &last.state;
@@ -64,12 +70,16 @@ pub(crate) fn lock_place(registry: &Registry) -> Option<LockPlace> {
     })
 }
 
-fn state_of(registry: &Registry) -> PushedState {
+fn state_of(registry: &Registry, group: &str) -> PushedState {
     let pools = registry.pools().map(|pool| PushedPool {
         name: pool.name.clone(),
         weight: pool.weight,
         min_share: pool.min_share,
-        reserved_cores: pool.reserved_cores,
+        reserved_cores: if pool.group() == group {
+            pool.reserved_cores
+        } else {
+            0
+        },
         preempt_after_ms: pool.preempt_after_ms,
         scheduling_mode: match pool.scheduling_mode() {
             registry::SchedulingMode::Fifo => SchedulingMode::Fifo,

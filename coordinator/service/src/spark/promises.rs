@@ -12,7 +12,7 @@ use crate::{Caller, Service, ServiceError};
 const SHORT_QUERIES: &str = "A short query does not wait for long ones";
 
 impl Service {
-    /// Asks all Spark servers and applications which promises hold there.
+    /// Asks all Spark servers which promises hold there.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer.
@@ -74,15 +74,10 @@ impl Service {
         Err(ServiceError::invalid("table-locks", "registry", allowed))
     }
 
-    /// The endpoints and applications that can run statements, with their names.
+    /// The servers that can run statements, with their names.
     fn all_servers(&self) -> Vec<(String, Client)> {
         let endpoints = &self.options().endpoints;
-        let mut names = if self.config().launches() {
-            endpoints.in_use()
-        } else {
-            endpoints.names()
-        };
-        names.extend(endpoints.ready_applications().into_iter().map(|it| it.0));
+        let names = endpoints.with_exclusive();
         let client = |name: String| {
             let endpoint = endpoints.of_session(&name).ok()??;
             Some((name, Client::new(&endpoint, ClientOptions::default()).ok()?))

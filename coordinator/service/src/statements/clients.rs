@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use crate::sessions::conf::check_conf;
 use crate::sessions::names::session_id_of;
-use crate::spark::applications::is_launch_key;
+use crate::spark::placement::is_launch_key;
 use crate::statements::canonical::body_hash;
 use crate::statements::tags::check_tags;
 use crate::{Caller, ErrorCode, NewSession, Service, ServiceError};
@@ -59,6 +59,8 @@ pub struct NewClientSession {
     pub livy: Option<LivySession>,
     /// Set for a Thrift client.
     pub thrift: Option<ThriftSession>,
+    /// The client's call goes straight to Spark. Other clients only submit statements, which can queue for a server.
+    pub needs_server: bool,
 }
 
 /// An operation of a Spark Connect client, which Libra forwards to Spark.
@@ -114,10 +116,11 @@ pub fn client_session_id(user: &UserName, spark_session_id: &str) -> Option<Sess
 /// Takes the settings for the launch out of `conf`, and returns them with the name of the session that owns the
 /// application. Clients open many short sessions, so those of one user share an application if these settings are equal.
 fn host_of_thrift_session(
+    group: &str,
     conf: &mut BTreeMap<String, String>,
 ) -> Result<(SessionId, BTreeMap<String, String>), ServiceError> {
     let for_launch: BTreeMap<_, _> = conf.extract_if(.., |key, _| is_launch_key(key)).collect();
-    let hash = body_hash(&serde_json::json!(for_launch));
+    let hash = body_hash(&serde_json::json!([group, for_launch]));
     let name = format!(
         "thrift-{:08x}",
         hash.first_chunk().map_or(0, |it| u32::from_be_bytes(*it))
@@ -142,7 +145,8 @@ impl Service {
         })
     }
 
-    /// Creates the session of a client if it does not exist yet, and waits until it is open.
+    /// Creates the session of a client if it does not exist yet, and waits until it is open. A parked session asks for a
+    /// server, and is returned at once unless the call needs one.
     ///
     /// # Errors
     /// When the session is refused or fails, or there is no leader. [`ErrorCode::SessionStarting`] if the session is
@@ -157,9 +161,17 @@ impl Service {
         self.refuse_while_draining()?;
         let until = Instant::now() + OPEN_TIMEOUT;
         let mut waiter = self.inner.waiters.session_waiter(id);
-        let create = self.client_session_command(caller, id, new).await?;
-        let create = command::Kind::CreateSession(create);
-        self.propose(caller, create).await?;
+        let needs_server = new.needs_server;
+        let mut create = self.client_session_command(caller, id, new).await?;
+        while let Err(error) = self
+            .propose(caller, command::Kind::CreateSession(create.clone()))
+            .await
+        {
+            // The server may have been drained after it was chosen.
+            if error.code != ErrorCode::EndpointNotFound || !self.place(&mut create)? {
+                return Err(error);
+            }
+        }
         loop {
             let found = self.client_session(id);
             let found = found.ok_or_else(|| ServiceError::unknown_session(id))?;
@@ -170,9 +182,11 @@ impl Service {
                     let message = format!("session `{id}` was closed");
                     return Err(ServiceError::new(ErrorCode::SessionClosed, message));
                 }
+                SessionState::Starting if found.is_parked() && !needs_server => return Ok(found),
                 SessionState::Unspecified | SessionState::Starting => {}
             }
             if !matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(()))) {
+                self.refuse_if_starts_fail(found.group())?;
                 let message = format!("session `{id}` is starting");
                 return Err(ServiceError::new(ErrorCode::SessionStarting, message));
             }
@@ -189,27 +203,31 @@ impl Service {
         let is_shared = self.mode(caller).await? != Mode::Isolated;
         let idle = self.client_idle_timeout(is_shared);
         let config = self.config();
-        let errors = check_conf(&new.conf, self.launches().then_some(&config.spark));
+        let group = self.group_for(caller, &new.pool);
+        let is_exclusive = self.is_exclusive(&group);
+        let errors = check_conf(&new.conf, is_exclusive.then_some(&config.spark));
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
         self.check_catalog_settings(caller, new.conf.keys())?;
         let user = &caller.user;
-        let mut create = self.create_command(id.to_string(), user, new.conf, idle, true)?;
-        let host = if new.thrift.is_some() && self.launches() {
-            Some(host_of_thrift_session(&mut create.conf)?)
+        let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
+        let host = if new.thrift.is_some() && is_exclusive {
+            Some(host_of_thrift_session(&group, &mut create.conf)?)
         } else {
             new.host
                 .filter(|_| !is_shared)
                 .map(|host| (host, BTreeMap::new()))
         };
         if let Some((host, conf)) = host {
-            create.endpoint = self.endpoint_of_host(caller, &host, conf).await?;
+            let host = self.host_session(caller, &host, &group, conf).await?;
+            (create.endpoint, create.server_group) = (host.endpoint, host.server_group);
             create.application = None;
         }
         let parent = new.clone_of.and_then(|id| self.client_session(&id));
         if let Some(parent) = &parent {
             create.endpoint.clone_from(&parent.endpoint);
+            create.server_group.clone_from(&parent.server_group);
             create.application = None;
         }
         self.refuse_if_dead(&create.endpoint)?;
@@ -255,13 +273,14 @@ impl Service {
             .map(|idle| idle.max(least))
     }
 
-    /// The endpoint of the caller's session `host`. Creates the session if it does not exist.
-    async fn endpoint_of_host(
+    /// The caller's session `host`. Creates the session if it does not exist.
+    async fn host_session(
         &self,
         caller: &Caller,
         host: &SessionId,
+        group: &str,
         conf: BTreeMap<String, String>,
-    ) -> Result<String, ServiceError> {
+    ) -> Result<SessionRecord, ServiceError> {
         let id = self.resolve_own_session(caller, host);
         let new = NewSession {
             id: Some(host.clone()),
@@ -270,15 +289,13 @@ impl Service {
             idempotency_key: String::new(),
             body_hash: Vec::new(),
         };
-        match self.create_session(caller, new).await {
-            Ok(session) => Ok(session.record.endpoint),
+        match self.create_session_in(caller, group, new).await {
+            Ok(session) => Ok(session.record),
             Err(error) if error.code == ErrorCode::SessionTaken => {
                 self.touch_client_session(&id).await;
                 let found = self.client_session(&id);
                 let found = found.filter(|found| caller.owns(&found.user));
-                found
-                    .map(|found| found.endpoint)
-                    .ok_or_else(|| ServiceError::unknown_session(host).hidden())
+                found.ok_or_else(|| ServiceError::unknown_session(host).hidden())
             }
             Err(error) => Err(error),
         }

@@ -9,7 +9,9 @@ use libra_proto::parameters::{InvalidParameter, with_parameters};
 use libra_proto::registry::{CreateSession, Mode, StatementSource, Submit, applied, command};
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{JobId, SessionId, UserName, cannot_set, job_property_set_by};
+use libra_proto::types::{
+    JobId, SessionId, UserName, cannot_set, job_property_set_by, stored_group,
+};
 use libra_raft::registry::SHARED_SESSION;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
@@ -174,9 +176,12 @@ impl Service {
                     if error.code == ErrorCode::SessionClosed
                         && submit.create_if_missing.is_some()
                         && self.until_closed(session, until).await => {}
-                // `session.default` was changed after the session was chosen. So the session is chosen again.
+                // `session.default` or the pool was changed after the session was chosen. So it is chosen again.
                 (Err(error), _)
-                    if error.code == ErrorCode::ModeShared && !submit.other_default.is_empty() =>
+                    if matches!(
+                        error.code,
+                        ErrorCode::ModeShared | ErrorCode::OtherServerGroup
+                    ) && !submit.other_default.is_empty() =>
                 {
                     if Instant::now() >= until {
                         return Err(ServiceError::no_leader(false));
@@ -187,7 +192,7 @@ impl Service {
                 // The endpoint was drained or removed after it was chosen. So another one is chosen.
                 (Err(error), _) if error.code == ErrorCode::EndpointNotFound => {
                     let is_other = match &mut submit.create_if_missing {
-                        Some(create) => self.choose_other_endpoint(create)?,
+                        Some(create) => self.place(create)?,
                         None => false,
                     };
                     if !is_other {
@@ -302,12 +307,12 @@ impl Service {
         let pool = request.pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;
         let mode = self.mode(caller).await?;
+        let group = self.group_for(caller, &pool);
         let is_client = submission.client.is_some();
         let (session, create_if_missing) = match (submission.client, mode) {
             (Some(Client::InOpenSession | Client::InOrder), _) => (submission.session, None),
             (_, Mode::Shared | Mode::Unspecified)
-                if submission.session.as_str() != SHARED_SESSION
-                    && !self.is_own_default(caller, &submission.session) =>
+                if !self.means_default(caller, &submission.session, &group) =>
             {
                 return Err(ServiceError::unknown_session(submission.session));
             }
@@ -318,7 +323,7 @@ impl Service {
                     spark_session_id: Uuid::new_v4().to_string(),
                     // Uses the Spark application of the session that the request names, because starting another
                     // application takes long.
-                    host: self.launches().then_some(submission.session),
+                    host: self.is_exclusive(&group).then_some(submission.session),
                     pool: pool.clone(),
                     ..NewClientSession::default()
                 };
@@ -326,7 +331,7 @@ impl Service {
                 let is_live = session.is_some_and(|it| it.state().is_live());
                 // A live session already has its application. So the command that creates the session is left out,
                 // because preparing that command would cost a commit.
-                let create = if is_live && self.launches() {
+                let create = if is_live && self.is_exclusive(&group) {
                     None
                 } else {
                     Some(self.client_session_command(caller, &id, new).await?)
@@ -336,7 +341,8 @@ impl Service {
             (None, Mode::Isolated) => {
                 let id = self.resolve_session(caller, &submission.session);
                 let conf = self.earlier_conf(&id).unwrap_or_default();
-                let create = self.create_command(id.to_string(), &caller.user, conf, None, true)?;
+                let create =
+                    self.create_command(id.to_string(), &caller.user, &group, conf, None)?;
                 (id, Some(create))
             }
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
@@ -383,27 +389,26 @@ impl Service {
         &self,
         session_id: String,
         user: &UserName,
+        group: &str,
         conf: BTreeMap<String, String>,
         timeout: Option<Duration>,
-        reopen: bool,
     ) -> Result<CreateSession, ServiceError> {
         let default = self.config().session.idle_timeout;
         let timeout = timeout.or(default).unwrap_or_default();
-        let (endpoint, application) = self.endpoint_for(&session_id, &conf)?;
-        Ok(CreateSession {
+        let mut create = CreateSession {
             session_id,
             user: user.to_string(),
-            endpoint,
+            server_group: stored_group(group),
             // 0 = the node with the fewest sessions.
             owner_node: 0,
             spark_session_id: Uuid::new_v4().to_string(),
             conf,
             idle_timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-            reopen,
-            idempotency_key: String::new(),
-            application,
-            client: None,
-        })
+            reopen: true,
+            ..CreateSession::default()
+        };
+        self.place(&mut create)?;
+        Ok(create)
     }
 }
 

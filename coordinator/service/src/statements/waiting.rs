@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 
 use libra_proto::admin::{WaitReason, WaitingFor};
-use libra_proto::registry::{CleanupRecord, StatementRecord, StatementState};
+use libra_proto::registry::{CleanupRecord, SessionRecord, StatementRecord, StatementState};
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
+use crate::spark::group_load::GroupLoad;
 use crate::spark::locks::describe_wait;
 use crate::{BackgroundService, Service};
 
@@ -22,6 +23,7 @@ impl Service {
     ) -> BTreeMap<JobId, WaitingFor> {
         let records: Vec<&StatementRecord> = records.into_iter().collect();
         let queued = registry.waiting(records.iter().copied()).into_iter();
+        let mut groups = BTreeMap::new();
         let queued = queued.map(|(job, waiting)| {
             let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
             let statement = registry.statement(job).filter(|_| !is_paused);
@@ -46,7 +48,29 @@ impl Service {
                 job_ids,
                 ..WaitingFor::default()
             };
-            (job, with_kept_slots(registry, job, waiting_for))
+            let mut waiting_for = with_kept_slots(registry, job, waiting_for);
+            let session = statement.and_then(|it| registry.session(&it.session_id.parse().ok()?));
+            let lacks_server = |it: &&SessionRecord| match waiting_for.reason() {
+                WaitReason::SessionStarting => it.is_parked(),
+                // Another server is of no use to a session that has all slots of its own.
+                WaitReason::Slot => it.session_id.parse().is_ok_and(|id| {
+                    registry.counts(&id).running < registry.slots_taken(&it.endpoint).into()
+                }),
+                _ => false,
+            };
+            if let Some(session) = session
+                .filter(|it| registry.is_elastic(it.group()))
+                .filter(lacks_server)
+            {
+                let group = groups.entry(session.group());
+                if let Some((reason, message)) =
+                    group.or_insert_with_key(|it| self.waiting_for_server(registry, it))
+                {
+                    waiting_for.set_reason(*reason);
+                    waiting_for.message.clone_from(message);
+                }
+            }
+            (job, waiting_for)
         });
         let running = records.into_iter();
         let running = running.filter(|it| it.state() == StatementState::Running);
@@ -58,6 +82,45 @@ impl Service {
             Some((JobId(record.job), waiting_for))
         });
         queued.chain(running).collect()
+    }
+
+    /// Why an elastic group has fewer ready servers than it needs, with details. `None` if it has enough, or has not
+    /// decided yet to launch another.
+    fn waiting_for_server(&self, registry: &Registry, name: &str) -> Option<(WaitReason, String)> {
+        let options = self.options();
+        let group = GroupLoad::read(
+            registry,
+            &options.config,
+            &options.endpoints,
+            name,
+            registry.clock_ms().max(crate::clock::now_ms()),
+        )
+        .group;
+        let ready = group.servers.iter().filter(|it| it.is_ready()).count();
+        (group.need().servers as usize > ready).then_some(())?;
+        let max = group.limits?.max;
+        let starting = group.servers.iter().filter(|it| it.is_starting());
+        let failed = registry.server_group(name)?.failed_starts.as_ref();
+        match (starting.min_by_key(|it| it.lacks_room), failed) {
+            (Some(it), _) if it.lacks_room => Some((
+                WaitReason::NoRoom,
+                format!(
+                    "{} waits for {}",
+                    it.id,
+                    registry.server(&it.id)?.waits_for()
+                ),
+            )),
+            (Some(it), _) => Some((WaitReason::ServerStarting, format!("{} is starting", it.id))),
+            _ if group.servers.len() >= max as usize => {
+                Some((WaitReason::GroupAtMax, format!("max of {name} is {max}")))
+            }
+            (_, Some(it)) if it.lacked_room => Some((WaitReason::NoRoom, it.reason.clone())),
+            (_, Some(it)) => Some((
+                WaitReason::ServerStarting,
+                format!("the last start has failed: {}", it.reason),
+            )),
+            _ => (ready == 0).then(|| (WaitReason::ServerStarting, String::new())),
+        }
     }
 
     /// The table that a running statement waits for, with the statements that use the table. `None` if it waits for no

@@ -1,15 +1,15 @@
-//! Spark Connect endpoints: the servers for sessions, and how many statements may run at once on each server.
+//! The commands of `libra admin endpoints`: they add and remove fixed servers, and change shared ones.
 //!
-//! A registry without endpoints accepts any endpoint that a node names.
+//! A registry without fixed servers accepts any endpoint that a node names.
 
 use std::collections::BTreeSet;
 
 use libra_proto::events::{EndpointChanged, EndpointRemoved, SessionWasReset, event};
 use libra_proto::registry::{
     EndpointField, EndpointRecord, FailSession, PutEndpoint, Rejection, RejectionCode,
-    RelocateSession, RemoveEndpoint, SeedEndpoints, SessionState, applied,
+    RelocateSession, RemoveEndpoint, SeedEndpoints, ServerRecord, SessionState, applied,
 };
-use libra_proto::types::ErrorClass;
+use libra_proto::types::{ErrorClass, parked_endpoint};
 
 use super::sessions::{refuse_ended, replace_spark_session};
 use super::{Outcome, Step, done, malformed};
@@ -18,7 +18,7 @@ use crate::registry::error::{over_limit, reject};
 impl Step<'_> {
     pub(super) fn seed_endpoints(&mut self, command: &SeedEndpoints) -> Outcome {
         command.endpoints.iter().try_for_each(check)?;
-        if command.endpoints.is_empty() || !self.registry.records.endpoints.is_empty() {
+        if command.endpoints.is_empty() || self.registry.fixed_servers().next().is_some() {
             return Ok(done(false));
         }
         let in_use = self.registry.live_sessions();
@@ -29,8 +29,8 @@ impl Step<'_> {
         });
         let in_use: Vec<_> = in_use.collect();
         for endpoint in command.endpoints.iter().cloned().chain(in_use) {
-            if !self.registry.records.endpoints.contains_key(&endpoint.name) {
-                self.set_endpoint(endpoint);
+            if self.registry.server(&endpoint.name).is_none() {
+                self.set_endpoint(endpoint.into());
             }
         }
         Ok(done(true))
@@ -40,7 +40,7 @@ impl Step<'_> {
         let endpoint = command.endpoint.as_ref();
         let endpoint = endpoint.ok_or_else(|| malformed("endpoint"))?;
         check(endpoint)?;
-        let present = self.registry.endpoint(&endpoint.name);
+        let present = self.registry.shared_server(&endpoint.name);
         let is_part = !command.changed.is_empty();
         let wanted = if is_part {
             let unknown = || reject(RejectionCode::UnknownEndpoint, endpoint.name.as_str());
@@ -54,19 +54,29 @@ impl Step<'_> {
             }
             wanted
         } else {
-            endpoint.clone()
+            endpoint.clone().into()
         };
         let changed = present != Some(&wanted);
         if changed {
+            let drains = wanted.draining;
+            let is_news = wanted.is_elastic() && present.is_some_and(|it| it.draining != drains);
             self.set_endpoint(wanted);
+            if is_news {
+                self.drain_on_request(&endpoint.name, drains);
+            }
         }
         Ok(done(changed))
     }
 
-    fn set_endpoint(&mut self, endpoint: EndpointRecord) {
-        let endpoints = &mut self.registry.records.endpoints;
-        let (name, slots, draining) = (endpoint.name.clone(), endpoint.slots, endpoint.draining);
-        let made = endpoints.insert(name.clone(), endpoint).is_none();
+    fn set_endpoint(&mut self, mut server: ServerRecord) {
+        server.revision = server.revision.saturating_add(server.is_elastic().into());
+        let (name, slots, draining) = (server.id.clone(), server.slots, server.draining);
+        let made = self
+            .registry
+            .records
+            .servers
+            .insert(name.clone(), server)
+            .is_none();
         self.settings_changed();
         self.emit(event::Kind::EndpointChanged(EndpointChanged {
             name,
@@ -78,10 +88,14 @@ impl Step<'_> {
 
     pub(super) fn remove_endpoint(&mut self, command: &RemoveEndpoint) -> Outcome {
         let name = command.name.as_str();
-        if self.registry.endpoint(name).is_none() {
+        if !self
+            .registry
+            .server(name)
+            .is_some_and(ServerRecord::is_fixed)
+        {
             return Err(reject(RejectionCode::UnknownEndpoint, name));
         }
-        if self.registry.records.endpoints.len() == 1 {
+        if self.registry.fixed_servers().count() == 1 {
             return Err(reject(RejectionCode::LastEndpoint, name));
         }
         let live = self.registry.live_sessions_at(name);
@@ -93,7 +107,7 @@ impl Step<'_> {
         if count > 0 && !command.force {
             return Err(over_limit(RejectionCode::EndpointInUse, name, count));
         }
-        self.registry.records.endpoints.remove(name);
+        self.registry.records.servers.remove(name);
         self.settings_changed();
         self.emit(event::Kind::EndpointRemoved(EndpointRemoved {
             name: name.to_owned(),
@@ -131,7 +145,7 @@ impl Step<'_> {
         if command.spark_session_id.is_empty() {
             return Err(malformed("spark_session_id"));
         }
-        self.check_takes_sessions(&command.endpoint)?;
+        self.check_takes_sessions(&command.endpoint, session.group())?;
         let (now, epoch) = (self.now, session.epoch.saturating_add(1));
         let reason = format!("moved from {} to {}", session.endpoint, command.endpoint);
         let reset = SessionWasReset {
@@ -149,11 +163,19 @@ impl Step<'_> {
         self.session(id).cloned().map(applied::Result::Session)
     }
 
-    /// Refuses the command if the endpoint does not accept new sessions.
-    pub(super) fn check_takes_sessions(&self, endpoint: &str) -> Result<(), Rejection> {
-        let endpoints = &self.registry.records.endpoints;
-        let found = endpoints.get(endpoint);
-        if endpoints.is_empty() || found.is_some_and(|found| !found.draining) {
+    /// Refuses the command if the endpoint does not accept new sessions of this server group.
+    pub(super) fn check_takes_sessions(
+        &self,
+        endpoint: &str,
+        group: &str,
+    ) -> Result<(), Rejection> {
+        let registry = &self.registry;
+        let takes = match registry.server(endpoint) {
+            Some(server) => server.takes_sessions() && server.group() == group,
+            None if endpoint == parked_endpoint(group) => registry.is_elastic(group),
+            None => registry.fixed_servers().next().is_none(),
+        };
+        if takes {
             Ok(())
         } else {
             Err(reject(RejectionCode::UnknownEndpoint, endpoint))

@@ -3,7 +3,6 @@
 //! **Invariant:** `apply` is deterministic, and every command gets an answer, even a malformed one: there is never a
 //! panic. A refused command and a repeated request change nothing but the clock and the applied index.
 
-mod applications;
 mod batch_submits;
 mod batches;
 mod clients;
@@ -17,11 +16,14 @@ mod limits;
 mod locks;
 mod moves;
 mod nodes;
+mod parking;
 mod pools;
 mod replicas;
 mod requests;
 mod restore;
 mod reuse;
+mod server_groups;
+mod servers;
 mod session_state;
 mod sessions;
 mod settings;
@@ -223,9 +225,16 @@ impl Step<'_> {
             Kind::RelocateSession(command) => self.relocate_session(command),
             Kind::PutToken(command) => self.put_token(command),
             Kind::RevokeToken(command) => self.revoke_token(command),
-            Kind::PutApplication(command) => self.put_application(command),
-            Kind::EndApplication(command) => self.end_application(command),
-            Kind::RemoveApplication(command) => self.remove_application(command),
+            Kind::PutServer(command) => self.put_server(command),
+            Kind::EndServer(command) => self.end_server(command),
+            Kind::RemoveServer(command) => self.remove_server(command),
+            Kind::PutServerGroup(command) => self.put_server_group(command),
+            Kind::RemoveServerGroup(command) => self.remove_server_group(command),
+            Kind::ReplaceServers(command) => self.replace_servers(command),
+            Kind::ScaleServerGroup(command) => self.scale_server_group(command),
+            Kind::PlaceSession(command) => self.place_session(command),
+            Kind::NoteLaunchHash(command) => self.note_launch_hash(command),
+            Kind::TakeUploads(command) => self.take_uploads(command),
             Kind::Attend(command) => self.attend(command),
             Kind::TouchSession(command) => self.touch_session(command),
             Kind::UpdateOperation(command) => self.update_operation(command),

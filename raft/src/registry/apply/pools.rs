@@ -29,6 +29,7 @@ impl Step<'_> {
     pub(super) fn put_pool(&mut self, command: &PutPool) -> Outcome {
         let pool = command.pool.clone().ok_or_else(|| malformed("pool"))?;
         check(&pool)?;
+        self.check_group(pool.group())?;
         #[cfg(test)]
         let pool = self.differ_at_test_level(pool);
         let is_part = !command.changed.is_empty();
@@ -77,6 +78,9 @@ impl Step<'_> {
                 pool.preempt_after_ms,
             ) = (0, 0, None);
         }
+        if self.check_group(pool.group()).is_err() {
+            pool.server_group.clear();
+        }
         pool
     }
 
@@ -98,6 +102,7 @@ impl Step<'_> {
             reserved_slots: pool.reserved_slots,
             reserved_cores: pool.reserved_cores,
             preempt_after_ms: pool.preempt_after_ms,
+            server_group: pool.server_group,
             users: open_to.users,
             groups: open_to.groups,
             default_for_users: default_for.users,
@@ -172,6 +177,10 @@ fn with(pool: PoolRecord, field: PoolField, other: &PoolRecord) -> PoolRecord {
         },
         PoolField::PreemptAfter => PoolRecord {
             preempt_after_ms: other.preempt_after_ms,
+            ..pool
+        },
+        PoolField::ServerGroup => PoolRecord {
+            server_group: other.server_group.clone(),
             ..pool
         },
         PoolField::OpenTo => PoolRecord {

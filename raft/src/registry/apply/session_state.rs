@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use libra_proto::events::{SessionWasReset, event};
 use libra_proto::registry::{
-    NoteSessionState, RejectionCode, ResetSession, SessionState, SessionStateChange,
+    NoteSessionState, RejectionCode, ResetSession, SessionRecord, SessionState, SessionStateChange,
     SessionStateRecord, StatementRecord,
 };
 use libra_proto::types::{ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
@@ -138,7 +138,7 @@ impl Step<'_> {
         let to = if command.endpoint.is_empty() || command.endpoint == from {
             from.clone()
         } else {
-            self.check_takes_sessions(&command.endpoint)?;
+            self.check_takes_sessions(&command.endpoint, session.group())?;
             command.endpoint.clone()
         };
         self.emit(event::Kind::SessionReset(SessionWasReset {
@@ -174,6 +174,7 @@ impl Step<'_> {
     pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
         let session = self.session(&command.session_id);
         let incarnation = session.ok().and_then(|it| it.incarnation.clone());
+        let last_change = self.last_state_change(&command.session_id);
         for job in self.active_jobs(&command.session_id) {
             let Ok(statement) = self.statement(job) else {
                 continue;
@@ -186,6 +187,7 @@ impl Step<'_> {
             if runs && command.is_drain && command.left_behind.contains(&job.0) {
                 self.registry.update_statement(job, |statement| {
                     statement.left_behind_in = incarnation.clone().map(Box::new);
+                    statement.left_at_change = last_change;
                 });
                 self.statement_changed(job, &command.session_id);
                 continue;
@@ -213,19 +215,25 @@ impl Step<'_> {
         self.update_turns();
     }
 
-    /// Lets only one statement run again at a time. Otherwise a query that ends its Spark server
+    /// Lets only one statement of a server group run again at a time. Otherwise a query that ends its Spark server
     /// would end the next server too, and the other queries of the first server would lose their only second run. This
-    /// holds for shared servers: an application serves only one session.
+    /// holds for shared servers: an exclusive one serves only one session.
     pub(super) fn update_turns(&mut self) {
-        let is_shared = |it: &StatementRecord| self.registry.endpoint(&it.endpoint).is_some();
+        let group = |it: &StatementRecord| {
+            let session = self.session(&it.session_id).ok()?;
+            let is_shared =
+                session.is_parked() || self.registry.shared_server(&it.endpoint).is_some();
+            is_shared.then(|| session.group())
+        };
         let repeated = self.registry.running_statements();
         let repeated: Vec<_> = repeated
-            .filter(|it| it.has_run_again && is_shared(it))
+            .filter(|it| it.has_run_again && group(it).is_some())
             .collect();
-        let is_taken = repeated.iter().any(|it| holds_slot(it));
+        let running = repeated.iter().filter(|it| holds_slot(it));
+        let taken: BTreeSet<_> = running.map(|it| group(it)).collect();
         let changed = repeated
             .into_iter()
-            .filter(|it| it.waits_for_turn != (it.waits_again && is_taken));
+            .filter(|it| it.waits_for_turn != (it.waits_again && taken.contains(&group(it))));
         let changed: Vec<_> = changed
             .map(|it| (JobId(it.job), it.session_id.clone()))
             .collect();
@@ -234,6 +242,60 @@ impl Step<'_> {
                 .update_statement(job, |it| it.waits_for_turn = !it.waits_for_turn);
             self.statement_changed(job, &session);
         }
+    }
+
+    /// Like [`Self::end_left_behind`], for a server that is lost. Queries run again where the session is now, unless a
+    /// later statement may have changed what their text means.
+    pub(super) fn lose_left_behind(
+        &mut self,
+        id: &str,
+        reason: &str,
+        is_lost: impl Fn(&StatementRecord) -> bool,
+    ) -> bool {
+        let session = self
+            .session(id)
+            .ok()
+            .filter(|_| self.registry.has_server_groups());
+        let Some(session) = session.filter(|it| it.keeps_state && it.state().is_live()) else {
+            return self.end_left_behind(id, reason, is_lost);
+        };
+        let (endpoint, last_change) = (session.endpoint.clone(), self.last_state_change(id));
+        let mut queries = self.active_jobs(id);
+        queries.retain(|job| {
+            self.statement(*job).is_ok_and(|it| {
+                it.left_behind_in.is_some()
+                    && is_lost(it)
+                    && may_run_again(it)
+                    && it.left_at_change == last_change
+            })
+        });
+        for job in &queries {
+            self.registry.update_statement(*job, |it| {
+                (it.has_run_again, it.waits_again, it.left_behind_in) = (true, true, None);
+                it.replicas.clear();
+                it.endpoint.clone_from(&endpoint);
+                it.spark_session_id.clear();
+            });
+            self.statement_changed(*job, id);
+            self.release_followers(*job);
+        }
+        self.update_turns();
+        let has_changed = self.end_left_behind(id, reason, is_lost) || !queries.is_empty();
+        if has_changed {
+            // The new epoch ends the runners that still wait for the lost server.
+            self.registry
+                .update_session(id, |it| it.epoch = it.epoch.saturating_add(1));
+            self.session_changed(id);
+        }
+        has_changed
+    }
+
+    /// The number of the last change of the session's state. 0 while older nodes would not store it.
+    fn last_state_change(&self, id: &str) -> u64 {
+        let state = self.registry.records.session_states.get(id);
+        state
+            .filter(|_| self.registry.has_server_groups())
+            .map_or(0, |it| it.last)
     }
 
     /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns
@@ -267,19 +329,23 @@ impl Step<'_> {
                 self.fail_guest(session_id, epoch, reason);
                 continue;
             }
-            let old_spark_session_id = session.spark_session_id.clone();
-            // `apply` has no random numbers.
-            let next = uuid::Uuid::from_u128(xxh3_128(old_spark_session_id.as_bytes()));
             // This cannot fail: the session is live, and stays on its endpoint.
-            let _ = self.continue_session(&ResetSession {
-                session_id,
-                epoch,
-                old_spark_session_id,
-                new_spark_session_id: next.to_string(),
-                reason: reason.to_owned(),
-                ..ResetSession::default()
-            });
+            let _ = self.continue_session(&reset_of(session, reason));
         }
+    }
+}
+
+/// The command that gives a session its next Spark session on the same endpoint.
+pub(super) fn reset_of(session: &SessionRecord, reason: &str) -> ResetSession {
+    // `apply` has no random numbers.
+    let next = uuid::Uuid::from_u128(xxh3_128(session.spark_session_id.as_bytes()));
+    ResetSession {
+        session_id: session.session_id.clone(),
+        epoch: session.epoch,
+        old_spark_session_id: session.spark_session_id.clone(),
+        new_spark_session_id: next.to_string(),
+        reason: reason.to_owned(),
+        ..ResetSession::default()
     }
 }
 

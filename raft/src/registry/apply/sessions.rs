@@ -6,13 +6,12 @@ use libra_proto::registry::{
     ResetSession, SessionRecord, SessionReset, SessionState, Settings, StatementRecord,
     StatementState, applied,
 };
-use libra_proto::types::{ErrorClass, JobId, SessionId};
+use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
 
 use super::ends::End;
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed, stale};
-use crate::registry::default_sessions::is_of_thrift;
-use crate::registry::default_sessions::is_user_default;
+use crate::registry::default_sessions::{default_session_name, is_of_thrift, is_user_default};
 use crate::registry::error::reject;
 use crate::registry::indexes::Target;
 use crate::registry::lost_state;
@@ -22,10 +21,13 @@ use crate::registry::records::{MAX_RESETS, SHARED_SESSION, has_ended, split_sess
 impl Step<'_> {
     pub(super) fn create_session(&mut self, command: &CreateSession) -> Outcome {
         if let Some(made) = self.existing_session(command)? {
-            return Ok(applied::Result::Session(made.clone()));
+            let made = made.clone();
+            self.note_waiting_call(command);
+            return Ok(applied::Result::Session(made));
         }
         let owner = self.check_create(command)?;
         self.make_session(command, owner);
+        self.note_waiting_call(command);
         if !self.is_for_client(command) && command.session_id != SHARED_SESSION {
             // The user wants a new session, even if an earlier session had the same name. So the user is not told
             // about the lost state of the earlier session.
@@ -81,9 +83,11 @@ impl Step<'_> {
         }
         let settings = self.settings()?;
         let shared = settings.mode() == Mode::Shared;
+        let group = group_name(&command.server_group);
+        self.check_group(group)?;
         if self.is_for_client(command) {
             self.check_client_sessions(command)?;
-        } else if shared && (id != SHARED_SESSION || self.registry.is_superseded(id)) {
+        } else if shared && (id != default_session_name(group) || self.registry.is_superseded(id)) {
             return Err(reject(RejectionCode::ModeShared, id));
         }
         if let Some(session) = self.registry.records.sessions.get(id)
@@ -96,12 +100,19 @@ impl Step<'_> {
         }
         match &command.application {
             Some(application) => {
-                if self.registry.application(&application.id).is_some() {
+                if self.registry.server(&application.id).is_some() {
                     return Err(malformed("application"));
+                }
+                if self
+                    .registry
+                    .spare_server(group, &application.conf)
+                    .is_none()
+                {
+                    self.check_max_servers(group, 0)?;
                 }
             }
             None if self.is_guest(command) => {}
-            None => self.check_takes_sessions(&command.endpoint)?,
+            None => self.check_takes_sessions(&command.endpoint, group)?,
         }
         self.owner_of_new(command)
     }
@@ -114,7 +125,7 @@ impl Step<'_> {
     }
 
     fn check_sessions(&self, command: &CreateSession, limit: u32) -> Result<(), Rejection> {
-        let taken = self.registry.live_session_count() + self.registry.lost_applications();
+        let taken = self.registry.live_session_count() + self.registry.lost_exclusive_servers();
         let user = command.user.as_str();
         let need = Need {
             code: RejectionCode::TooManySessions,
@@ -240,7 +251,7 @@ impl Step<'_> {
                 .amend_session(id, |session| session.lost_state = lost_state);
         }
         if let Some(application) = &command.application {
-            self.assign_application(id, application);
+            self.assign_server(id, application);
         }
         let client = command.client.as_ref();
         if let Some(parent) = client.and_then(|client| client.clone_of.as_ref()) {
@@ -312,6 +323,7 @@ impl Step<'_> {
             .update_session(&command.session_id, |session| {
                 session.set_state(SessionState::Open);
                 session.keeps_state = command.keeps_state;
+                session.called_at_ms = 0;
                 if let Some(client) = &mut session.client
                     && session.keeps_state
                     && client.server_side_session_id.is_empty()
@@ -354,7 +366,7 @@ impl Step<'_> {
             };
             let ran_there = |it: &StatementRecord| it.spark_session_id == old;
             let has_ended_some =
-                self.end_left_behind(&command.session_id, &command.reason, ran_there);
+                self.lose_left_behind(&command.session_id, &command.reason, ran_there);
             return if has_ended_some {
                 Ok(done(true))
             } else {
@@ -463,8 +475,9 @@ impl Step<'_> {
             });
             self.session_changed(id);
             if matches!(next, SessionState::Closed | SessionState::Failed) {
+                self.release_uploads(id);
                 self.registry.remove_session_state(id);
-                self.release_application(id, "its session has ended");
+                self.release_server(id, "its session has ended");
             }
         }
     }
@@ -490,6 +503,10 @@ fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: 
     lost_state::record_loss(session, &reason, now);
     session.keeps_state = false;
     session.untold_move_ms = 0;
+    session.server_group.clone_from(&command.server_group);
+    if mode != Mode::Shared {
+        session.used_pools.clear();
+    }
     session.set_mode(mode);
     session.user.clone_from(&command.user);
     session.endpoint.clone_from(&command.endpoint);

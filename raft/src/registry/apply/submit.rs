@@ -70,11 +70,12 @@ impl Step<'_> {
             }
             return self.accept(command, StatementState::Failed);
         }
+        let changes_group = self.check_group_of_pool(command, create.as_ref().map(|it| &it.0))?;
         self.check_active(command)?;
         if self.starts_stream(command) {
             self.check_streaming_queries(command)?;
         }
-        let starts = create.is_none() && self.starts_at_once(command);
+        let starts = create.is_none() && !changes_group && self.starts_at_once(command);
         if !starts {
             self.check_queue(command)?;
         }
@@ -82,6 +83,10 @@ impl Step<'_> {
         if let Some((create, owner)) = create {
             self.make_session(&create, owner);
         }
+        if changes_group {
+            self.change_group(command);
+        }
+        self.note_pool_use(command);
         self.carry_over_loss(command);
         if let Some(error) = self.loss_unknown_to_sender(command) {
             let refused = Submit {

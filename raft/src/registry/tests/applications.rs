@@ -14,7 +14,7 @@ fn conf(memory: &str) -> BTreeMap<String, String> {
 fn create_with(session: &str, application: &str, memory: &str) -> Kind {
     Kind::CreateSession(CreateSession {
         endpoint: format!("application/{session}"),
-        application: Some(NewApplication {
+        application: Some(NewServer {
             id: application.to_owned(),
             conf: conf(memory),
         }),
@@ -23,35 +23,35 @@ fn create_with(session: &str, application: &str, memory: &str) -> Kind {
     })
 }
 
-fn put(application: ApplicationRecord) -> Kind {
-    let application = Some(ApplicationRecord {
+fn put(application: ServerRecord) -> Kind {
+    let application = Some(ServerRecord {
         revision: application.revision + 1,
         ..application
     });
-    Kind::PutApplication(PutApplication { application })
+    Kind::PutServer(PutServer { application })
 }
 
-fn standby(id: &str, memory: &str) -> ApplicationRecord {
-    ApplicationRecord {
+fn standby(id: &str, memory: &str) -> ServerRecord {
+    ServerRecord {
         id: id.to_owned(),
-        state: ApplicationState::Starting.into(),
+        state: ServerState::Starting.into(),
         conf: conf(memory),
-        ..ApplicationRecord::default()
+        ..ServerRecord::default()
     }
 }
 
-fn end(id: &str) -> EndApplication {
-    EndApplication {
+fn end(id: &str) -> EndServer {
+    EndServer {
         id: id.to_owned(),
         reason: "the driver died".to_owned(),
-        ..EndApplication::default()
+        ..EndServer::default()
     }
 }
 
 fn lost(id: &str, next: &str) -> Kind {
-    Kind::EndApplication(EndApplication {
+    Kind::EndServer(EndServer {
         lost: true,
-        next: Some(NextApplication {
+        next: Some(NextServer {
             application_id: next.to_owned(),
             spark_session_id: format!("spark-of-{next}"),
         }),
@@ -60,7 +60,7 @@ fn lost(id: &str, next: &str) -> Kind {
 }
 
 fn remove(id: &str) -> Kind {
-    Kind::RemoveApplication(RemoveApplication { id: id.to_owned() })
+    Kind::RemoveServer(RemoveServer { id: id.to_owned() })
 }
 
 fn bench() -> Bench {
@@ -68,15 +68,15 @@ fn bench() -> Bench {
 }
 
 impl Bench {
-    fn application(&self, id: &str) -> ApplicationRecord {
-        self.registry.application(id).cloned().unwrap_or_default()
+    fn application(&self, id: &str) -> ServerRecord {
+        self.registry.server(id).cloned().unwrap_or_default()
     }
 
     /// Reports the application as ready, as its driver does.
     fn ready(&mut self, id: &str) {
-        let known = self.application(id);
-        self.done(put(ApplicationRecord {
-            state: ApplicationState::Ready.into(),
+        let known = self.server(id);
+        self.done(put(ServerRecord {
+            state: ServerState::Ready.into(),
             launch: Some(Launch::default()),
             ..known
         }));
@@ -97,7 +97,7 @@ fn a_session_takes_the_standby_that_has_its_settings_and_is_ready() {
     for (session, memory, taken) in [("a", "1g", "s2"), ("b", "1g", "s1"), ("c", "1g", "own-c")] {
         bench.done(create_with(session, &format!("own-{session}"), memory));
         assert_eq!(bench.application_of(session), taken);
-        assert_eq!(bench.application(taken).session_id, session);
+        assert_eq!(bench.server(taken).session_id, session);
     }
 }
 
@@ -105,22 +105,22 @@ fn a_session_takes_the_standby_that_has_its_settings_and_is_ready() {
 fn who_has_not_seen_the_last_change_changes_nothing() {
     let mut bench = bench();
     bench.done(put(standby("s", "1g")));
-    let seen = bench.application("s");
+    let seen = bench.server("s");
     bench.done(create_with("a", "own", "1g"));
     let refused = bench.code(put(seen.clone()));
-    assert_eq!(refused, RejectionCode::StaleApplication);
+    assert_eq!(refused, RejectionCode::StaleServer);
     let revision = seen.revision;
-    let late = Kind::EndApplication(EndApplication {
+    let late = Kind::EndServer(EndServer {
         revision,
         ..end("s")
     });
-    assert_eq!(bench.code(late), RejectionCode::StaleApplication);
+    assert_eq!(bench.code(late), RejectionCode::StaleServer);
     // The application cannot be given to another session this way.
-    let stolen = ApplicationRecord {
+    let stolen = ServerRecord {
         session_id: "b".to_owned(),
-        ..bench.application("s")
+        ..bench.server("s")
     };
-    assert_eq!(bench.code(put(stolen)), RejectionCode::StaleApplication);
+    assert_eq!(bench.code(put(stolen)), RejectionCode::StaleServer);
 }
 
 #[test]
@@ -129,12 +129,12 @@ fn an_application_ends_with_its_session_and_is_kept_until_it_is_gone() {
     bench.done(create_with("a", "x", "1g"));
     bench.ready("x");
     bench.done(open("a", 1, "spark-of-x"));
-    assert_eq!(bench.code(remove("x")), RejectionCode::StaleApplication);
+    assert_eq!(bench.code(remove("x")), RejectionCode::StaleServer);
     bench.done(close("a"));
-    assert_eq!(bench.application("x").session_id, "a", "it is still used");
+    assert_eq!(bench.server("x").session_id, "a", "it is still used");
     bench.done(closed("a", 1));
-    let ending = bench.application("x");
-    assert_eq!(ending.state(), ApplicationState::Ending);
+    let ending = bench.server("x");
+    assert_eq!(ending.state(), ServerState::Ending);
     assert_eq!((ending.session_id.as_str(), ending.lost), ("", false));
     assert_eq!(bench.application_of("a"), "");
     assert!(bench.changed(remove("x")));
@@ -142,7 +142,7 @@ fn an_application_ends_with_its_session_and_is_kept_until_it_is_gone() {
     // An application that was never launched leaves no record.
     bench.done(create_with("a", "y", "1g"));
     bench.done(close("a"));
-    assert_eq!(bench.registry.applications().count(), 0);
+    assert_eq!(bench.registry.launched_servers().count(), 0);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_lost_driver_ends_what_runs_and_its_session_goes_on_in_another_application()
     );
     assert_eq!(session.spark_session_id, "spark-of-y");
     assert_eq!(session.resets.len(), 1);
-    let next = bench.application("y");
+    let next = bench.server("y");
     assert_eq!((next.session_id.as_str(), next.conf), ("a", conf("1g")));
     // The lost application counts as a session until it is removed.
     bench.done(create_with("b", "z", "1g"));
@@ -181,7 +181,7 @@ fn a_closing_session_whose_driver_is_lost_is_closed() {
     bench.done(close("a"));
     bench.done(lost("x", "y"));
     assert_eq!(bench.session("a").state(), SessionState::Closed);
-    assert_eq!(bench.application("y"), ApplicationRecord::default());
+    assert_eq!(bench.server("y"), ServerRecord::default());
 }
 
 #[test]
@@ -190,15 +190,15 @@ fn a_launch_that_failed_fails_its_session_with_the_reason() {
     bench.done(create_with("a", "x", "1g"));
     let queued = bench.run("op-1").job;
     let error = Some(error("LIBRA_LAUNCH_FAILED"));
-    bench.done(Kind::EndApplication(EndApplication { error, ..end("x") }));
+    bench.done(Kind::EndServer(EndServer { error, ..end("x") }));
     assert_eq!(bench.session("a").state(), SessionState::Failed);
     assert_eq!(bench.error_class(queued), "LIBRA_LAUNCH_FAILED");
-    assert_eq!(bench.registry.applications().count(), 0);
+    assert_eq!(bench.registry.launched_servers().count(), 0);
 }
 
 #[test]
 fn kept_slots_become_free_with_the_driver() {
-    for end in [lost("x", "y"), Kind::EndApplication(end("x"))] {
+    for end in [lost("x", "y"), Kind::EndServer(end("x"))] {
         let mut bench = bench();
         bench.done(create_with("a", "x", "1g"));
         bench.ready("x");

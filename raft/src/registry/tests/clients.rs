@@ -177,9 +177,9 @@ fn guests_of_an_application_end_with_it() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(Kind::CreateSession(CreateSession {
         endpoint: SERVER.to_owned(),
-        application: Some(NewApplication {
+        application: Some(NewServer {
             id: "x".to_owned(),
-            ..NewApplication::default()
+            ..NewServer::default()
         }),
         ..create_session("host", "spark-host")
     }));

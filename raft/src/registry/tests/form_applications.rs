@@ -13,11 +13,11 @@ fn conf() -> BTreeMap<String, String> {
     BTreeMap::from([("k".to_owned(), "v".to_owned())])
 }
 
-fn application() -> ApplicationRecord {
-    ApplicationRecord {
+fn application() -> ServerRecord {
+    ServerRecord {
         id: "x".to_owned(),
         revision: 2,
-        state: ApplicationState::Ready.into(),
+        state: ServerState::Ready.into(),
         since_ms: 3,
         session_id: "a".to_owned(),
         conf: conf(),
@@ -52,7 +52,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         (
             "create-session-with-application",
             Kind::CreateSession(CreateSession {
-                application: Some(NewApplication {
+                application: Some(NewServer {
                     id: "x".to_owned(),
                     conf: conf(),
                 }),
@@ -61,18 +61,18 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ),
         (
             "put-application",
-            Kind::PutApplication(PutApplication {
+            Kind::PutServer(PutServer {
                 application: Some(application()),
             }),
         ),
         (
             "end-application",
-            Kind::EndApplication(EndApplication {
+            Kind::EndServer(EndServer {
                 id: "x".to_owned(),
                 revision: 2,
                 reason: "r".to_owned(),
                 lost: true,
-                next: Some(NextApplication {
+                next: Some(NextServer {
                     application_id: "y".to_owned(),
                     spark_session_id: "spark".to_owned(),
                 }),
@@ -81,7 +81,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ),
         (
             "remove-application",
-            Kind::RemoveApplication(RemoveApplication { id: "x".to_owned() }),
+            Kind::RemoveServer(RemoveServer { id: "x".to_owned() }),
         ),
     ];
     let kinds = kinds.into_iter();
@@ -95,7 +95,7 @@ pub(super) fn entities() -> Vec<(&'static str, Entity)> {
         ..SessionRecord::default()
     };
     vec![
-        ("snapshot-application", Entity::Application(application())),
+        ("snapshot-application", Entity::Server(application())),
         (
             "snapshot-session-with-application",
             Entity::Session(session),

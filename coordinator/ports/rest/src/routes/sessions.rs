@@ -10,11 +10,11 @@ use libra_api::{
     ActiveStatement, Application, CreateSessionRequest, Error, Move, Owner, Reset, Session,
     SessionList, StatementCounts, Timestamp,
 };
-use libra_proto::registry::{ApplicationRecord, ApplicationState};
+use libra_proto::registry::{ServerRecord, ServerState};
 use libra_proto::secrets;
 use libra_proto::types::{InvalidId, JobId, SessionId, UserName};
 use libra_service::{
-    Caller, FieldError, NewSession, SessionFilter, SessionSnapshot, body_hash, losses, waits_for,
+    Caller, FieldError, NewSession, SessionFilter, SessionSnapshot, body_hash, losses,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -205,16 +205,14 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
     }
 }
 
-fn application(record: &ApplicationRecord) -> Application {
+fn application(record: &ServerRecord) -> Application {
     let driver = record.driver.clone().unwrap_or_default();
     let known = |text: String| (!text.is_empty()).then_some(text);
-    let waits_for = known(waits_for(record).to_owned());
+    let waits_for = known(record.waits_for().to_owned());
     let state = match record.state() {
         _ if waits_for.is_some() => "waiting",
-        ApplicationState::Ready => "running",
-        ApplicationState::Starting | ApplicationState::Ending | ApplicationState::Unspecified => {
-            "starting"
-        }
+        ServerState::Ready => "running",
+        ServerState::Starting | ServerState::Ending | ServerState::Unspecified => "starting",
     };
     Application {
         id: known(driver.spark_application_id),
@@ -270,8 +268,8 @@ mod tests {
             counts: Default::default(),
             active: Vec::new(),
             spark_state: None,
-            application: Some(ApplicationRecord {
-                state: ApplicationState::Ready.into(),
+            application: Some(ServerRecord {
+                state: ServerState::Ready.into(),
                 driver: Some(Driver {
                     spark_application_id: "app-1".to_owned(),
                     ui_url: "http://ui".to_owned(),
@@ -279,7 +277,7 @@ mod tests {
                     token: "secret".to_owned(),
                     ..Driver::default()
                 }),
-                ..ApplicationRecord::default()
+                ..ServerRecord::default()
             }),
         };
         let caller = Caller::anonymous(Instant::now());

@@ -1,0 +1,131 @@
+//! Gives parked sessions a server, and moves waiting sessions to servers with free slots.
+//!
+//! PURE.
+
+use std::cmp::Reverse;
+
+use crate::group::{Decision, Group, Server, Session, Stage};
+use crate::history::History;
+
+/// Sessions leave a server on which statements have waited this long. It need not be one statement all the time: short
+/// statements would never wait so long.
+const MOVE_AFTER_MS: u64 = 1_000;
+/// Minimum time between two moves of a session for load.
+const MOVE_INTERVAL_MS: u64 = 30_000;
+/// A server restores at most so many sessions at a time.
+const MAX_ARRIVALS: u32 = 2;
+
+/// What a server will have when the moves are done.
+#[derive(Clone, Copy, Default)]
+struct Outlook {
+    waiting: u32,
+    arrivals: u32,
+    /// Sessions that have work.
+    sessions: u32,
+}
+
+pub(crate) fn decide(group: &Group, history: &History, now_ms: u64) -> Vec<Decision> {
+    let is_due = |it: &Session| match it.server.map(|server| &group.servers[server]) {
+        None => true,
+        Some(server) => {
+            it.waiting > 0
+                && !it.is_pinned
+                && it.arrives_at.is_none()
+                && server.is_active()
+                && !server.is_down
+                && it.moved_ago_ms.is_none_or(|ago| ago >= MOVE_INTERVAL_MS)
+                && history.full_for_ms(server, now_ms) >= MOVE_AFTER_MS
+        }
+    };
+    let mut due: Vec<_> = group
+        .sessions
+        .iter()
+        .enumerate()
+        .filter(|it| is_due(it.1))
+        .collect();
+    if due.is_empty() {
+        return Vec::new();
+    }
+    due.sort_by_key(|(_, it)| Reverse(it.waited_ms));
+    let mut outlooks = vec![Outlook::default(); group.servers.len()];
+    for session in &group.sessions {
+        if let Some(server) = session.arrives_at.or(session.server) {
+            outlooks[server].add(session, session.arrives_at.is_some());
+        }
+    }
+    let mut moves = Vec::new();
+    for (index, session) in due {
+        let to = match session.server {
+            None => server_for_parked(group, &outlooks, session),
+            Some(from) => server_with_free_slots(group, &outlooks, session, from),
+        };
+        let Some(to) = to else { continue };
+        outlooks[to].add(session, true);
+        if let Some(from) = session.server {
+            outlooks[from].waiting -= session.waiting;
+            outlooks[from].sessions -= 1;
+        }
+        moves.push(Decision::Move { session: index, to });
+    }
+    moves
+}
+
+impl Outlook {
+    fn add(&mut self, session: &Session, arrives: bool) {
+        // A session that arrives between two of its statements will need a slot too.
+        self.waiting += session.waiting.max(arrives.into());
+        self.arrivals += u32::from(arrives);
+        self.sessions += 1;
+    }
+
+    /// The slots that are free for the session and not promised to others. Negative if statements will wait.
+    fn room(&self, server: &Server, session: &Session) -> i64 {
+        let free = server.free_slots.get(session.pool).copied().unwrap_or(0);
+        i64::from(free) - i64::from(self.waiting)
+    }
+}
+
+/// The first server of a group takes work before it is warm.
+fn server_for_parked(group: &Group, outlooks: &[Outlook], session: &Session) -> Option<usize> {
+    let stage = if group.count(Server::is_ready) > 0 {
+        Stage::Ready
+    } else {
+        Stage::Warming
+    };
+    roomiest(group, outlooks, session, |it| it.stage == stage)
+}
+
+fn server_with_free_slots(
+    group: &Group,
+    outlooks: &[Outlook],
+    session: &Session,
+    from: usize,
+) -> Option<usize> {
+    let present = &group.servers[from];
+    // The only user of a server stays, unless it has no slot at all: others can have left long statements behind.
+    let waits_for_others =
+        present.taken > session.running && (outlooks[from].sessions > 1 || session.running == 0);
+    if !waits_for_others || outlooks[from].room(present, session) >= 0 || present.catalog.is_none()
+    {
+        return None;
+    }
+    let to = roomiest(group, outlooks, session, |it| {
+        it.is_ready() && it.catalog == present.catalog
+    })?;
+    (outlooks[to].room(&group.servers[to], session) > 0).then_some(to)
+}
+
+fn roomiest(
+    group: &Group,
+    outlooks: &[Outlook],
+    session: &Session,
+    fits: impl Fn(&Server) -> bool,
+) -> Option<usize> {
+    let servers = group.servers.iter().zip(outlooks).enumerate();
+    servers
+        .filter(|(_, (it, outlook))| {
+            fits(it) && it.is_active() && !it.is_down && outlook.arrivals < MAX_ARRIVALS
+        })
+        .min_by_key(|(_, (it, outlook))| (Reverse(outlook.room(it, session)), it.is_outdated))
+        .map(|(index, _)| index)
+}

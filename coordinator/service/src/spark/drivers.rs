@@ -1,0 +1,286 @@
+//! Handles the reports that the drivers of launched Spark servers send.
+//!
+//! The crate `libra_servers` launches and ends these servers.
+
+use std::time::Duration;
+
+use libra_api::{DriverPhase, DriverReport, DriverResponse};
+use libra_proto::registry::{
+    Driver, EndServer, Launch, NextServer, NodeRecord, PutServer, RemoveServer, ServerRecord,
+    ServerState, command,
+};
+use libra_proto::types::{ErrorClass, NodeId, SessionId};
+use libra_raft::registry::Registry;
+use sha2::{Digest as _, Sha256};
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use crate::{BackgroundService, Caller, Service, ServiceError};
+
+/// Long polling: a running driver gets the response to its report after this time, or as soon as the driver must stop.
+const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of servers that a session may lose within `DEATH_PERIOD_MS`. If the session loses one more, it
+/// fails.
+const MAX_DEATHS: usize = 10;
+const DEATH_PERIOD_MS: u64 = 600_000;
+
+/// Returns the command that ends a server whose driver is lost. The session of an exclusive server continues on a new
+/// one, or fails if it has lost too many (`MAX_DEATHS`).
+pub fn end_lost_server(
+    registry: &Registry,
+    server: &ServerRecord,
+    reason: &str,
+    now_ms: u64,
+) -> command::Kind {
+    let session = server.session_id.parse::<SessionId>().ok();
+    let session = session.and_then(|id| registry.session(&id));
+    let since = now_ms.saturating_sub(DEATH_PERIOD_MS);
+    let resets = session.map(|session| &session.resets);
+    let deaths = resets
+        .into_iter()
+        .flatten()
+        .filter(|reset| reset.at_ms >= since);
+    let is_too_often = deaths.count() >= MAX_DEATHS;
+    let error = is_too_often.then(|| {
+        let message =
+            format!("its Spark application died {MAX_DEATHS} times in 10 minutes: {reason}");
+        ErrorClass::SparkUnreachable.error(message)
+    });
+    command::Kind::EndServer(EndServer {
+        id: server.id.clone(),
+        revision: server.revision,
+        reason: reason.to_owned(),
+        lost: true,
+        next: (!is_too_often).then(|| NextServer {
+            application_id: Uuid::new_v4().to_string(),
+            spark_session_id: Uuid::new_v4().to_string(),
+        }),
+        error,
+    })
+}
+
+/// Returns the command that ends a server that could not be launched. The session of an exclusive one fails.
+pub fn end_failed_server(server: &ServerRecord, reason: &str) -> command::Kind {
+    let message = if server.session_id.is_empty() {
+        reason.to_owned()
+    } else {
+        format!("Spark did not start the session's application: {reason}")
+    };
+    command::Kind::EndServer(EndServer {
+        id: server.id.clone(),
+        reason: message.clone(),
+        error: Some(ErrorClass::SparkUnreachable.error(message)),
+        ..EndServer::default()
+    })
+}
+
+/// Returns the command that replaces the server's record in the registry. The new record has the next revision.
+pub fn put_server(server: ServerRecord) -> command::Kind {
+    let revision = server.revision.saturating_add(1);
+    command::Kind::PutServer(PutServer {
+        server: Some(Box::new(ServerRecord { revision, ..server })),
+    })
+}
+
+impl Service {
+    /// Handles a report of a driver, and tells the driver whether to continue. The response to a running driver can
+    /// take up to 2 s.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn on_driver_report(
+        &self,
+        caller: &Caller,
+        id: &str,
+        report: DriverReport,
+    ) -> Result<DriverResponse, ServiceError> {
+        let until = Instant::now() + MAX_RESPONSE_DELAY;
+        if self.view(|registry| registry.server(id).is_some()) {
+            self.inner
+                .driver_reports
+                .lock()
+                .insert(id.to_owned(), Instant::now());
+        }
+        let wanted = loop {
+            self.read_index(caller).await?;
+            let now_ms = self.now_ms();
+            let (wanted, change) =
+                self.view(|registry| handle_report(registry, id, &report, now_ms));
+            if let Some(change) = change {
+                // The registry refuses the change if the server has changed since `handle_report` has read it.
+                // Then the loop tries again.
+                let applied = self.try_propose(caller, change).await?;
+                if applied.is_ok() && report.phase != DriverPhase::Ended {
+                    break wanted;
+                }
+            } else if wanted && report.phase == DriverPhase::Running {
+                break self.is_wanted_until(id, &report.driver, until).await;
+            } else {
+                break wanted;
+            }
+        };
+        if !wanted {
+            self.inner.driver_reports.lock().remove(id);
+        }
+        Ok(DriverResponse {
+            wanted,
+            coordinators: self.rest_urls_for(id),
+        })
+    }
+
+    /// Waits until `until`, and returns true. Returns false as soon as the server is ending or has another
+    /// driver.
+    async fn is_wanted_until(&self, id: &str, driver: &str, until: Instant) -> bool {
+        let is_wanted = |registry: &Registry| {
+            let known = registry.server(id);
+            let known = known.filter(|known| known.state() != ServerState::Ending);
+            known.is_some_and(|known| is_driver(known, driver))
+        };
+        while self.view(is_wanted) {
+            if Instant::now() >= until {
+                return true;
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+        false
+    }
+
+    /// Returns the REST URLs of all nodes. The first one belongs to the server's controller.
+    fn rest_urls_for(&self, id: &str) -> Vec<String> {
+        let controller = self.view(|registry| registry.controller_of(registry.server(id)?));
+        let leader = || self.inner.registry.handle.leader().map(|leader| leader.0);
+        self.rest_urls(controller.or_else(leader).unwrap_or_default())
+    }
+
+    /// Returns the REST URLs of all nodes. The first one belongs to the node with the id `first`.
+    pub(crate) fn rest_urls(&self, first: u64) -> Vec<String> {
+        self.view(|registry| {
+            let mut nodes: Vec<_> = registry.nodes().collect();
+            nodes.sort_by_key(|node| node.node_id != first);
+            nodes.into_iter().map(|node| self.url_of(node)).collect()
+        })
+    }
+
+    /// Returns the REST URL of a node; `None` if the node is not registered.
+    pub(crate) fn rest_url(&self, node: NodeId) -> Option<String> {
+        self.view(|registry| registry.node(node).map(|node| self.url_of(node)))
+    }
+
+    fn url_of(&self, node: &NodeRecord) -> String {
+        let has_tls = self.inner.options.config.tls.certificate.is_some();
+        let scheme = if has_tls { "https" } else { "http" };
+        format!("{scheme}://{}", node.http)
+    }
+}
+
+impl BackgroundService {
+    /// Returns when the server's driver last sent a report to this node; `None` if it has sent none.
+    pub fn last_driver_report(&self, server: &str) -> Option<Instant> {
+        self.inner.driver_reports.lock().get(server).copied()
+    }
+}
+
+fn is_driver(server: &ServerRecord, driver: &str) -> bool {
+    let admitted = server.driver.as_ref();
+    admitted.is_some_and(|admitted| admitted.process_id == driver)
+}
+
+/// Returns whether the driver should continue, and the command to propose because of its report, if any.
+fn handle_report(
+    registry: &Registry,
+    id: &str,
+    report: &DriverReport,
+    now_ms: u64,
+) -> (bool, Option<command::Kind>) {
+    let Some(known) = registry.server(id) else {
+        return (false, None);
+    };
+    let is_admitted = is_driver(known, &report.driver);
+    match (known.state(), report.phase) {
+        (ServerState::Ending, DriverPhase::Ended) if is_admitted => {
+            let id = known.id.clone();
+            let remove = command::Kind::RemoveServer(RemoveServer { id });
+            (false, Some(remove))
+        }
+        (ServerState::Ending | ServerState::Unspecified, _) => (false, None),
+        (ServerState::Starting, DriverPhase::Starting) => {
+            let is_first = known.driver.is_none() && knows_secret(known, report);
+            let admitted = is_first.then(|| {
+                put_server(ServerRecord {
+                    driver: Some(Driver {
+                        process_id: report.driver.clone(),
+                        ..Driver::default()
+                    }),
+                    ..known.clone()
+                })
+            });
+            (is_first || is_admitted, admitted)
+        }
+        (ServerState::Starting, DriverPhase::Ready)
+            if is_admitted && knows_secret(known, report) =>
+        {
+            (true, Some(put_server(ready(known, report))))
+        }
+        (_, DriverPhase::Failed) if is_admitted => {
+            (false, Some(end_failed_server(known, &report.reason)))
+        }
+        (_, DriverPhase::Ended) if is_admitted => {
+            let reason = "its driver has ended by itself";
+            (
+                false,
+                Some(end_lost_server(registry, known, reason, now_ms)),
+            )
+        }
+        (_, DriverPhase::Running) if is_admitted => (true, new_executors(known, report)),
+        _ => (is_admitted, None),
+    }
+}
+
+fn knows_secret(known: &ServerRecord, report: &DriverReport) -> bool {
+    let expected = known
+        .launch
+        .as_ref()
+        .map(|launch| launch.secret_hash.as_slice());
+    let shown = report.secret.as_deref().unwrap_or_default();
+    !shown.is_empty() && expected == Some(Sha256::digest(shown).as_slice())
+}
+
+/// Returns the server's new record, with the address of its driver. The secret of the launch is removed from the
+/// record, so that nobody can use the secret again.
+fn ready(known: &ServerRecord, report: &DriverReport) -> ServerRecord {
+    let mut next = known.clone();
+    next.set_state(ServerState::Ready);
+    next.launch = next.launch.map(|launch| Launch {
+        secret_hash: Vec::new(),
+        waits_for: String::new(),
+        ..launch
+    });
+    next.driver = Some(Driver {
+        process_id: report.driver.clone(),
+        host: report.host.clone(),
+        port: report.port.into(),
+        token: report.token.clone(),
+        spark_application_id: report.spark_application_id.clone(),
+        ui_url: report.ui_url.clone(),
+        executors: report.executors,
+        lacks_executors: report.lacks_executors,
+    });
+    next
+}
+
+fn new_executors(known: &ServerRecord, report: &DriverReport) -> Option<command::Kind> {
+    let before = known.driver.as_ref()?;
+    let driver = Driver {
+        executors: report.executors,
+        lacks_executors: report.lacks_executors,
+        ..before.clone()
+    };
+    let is_new = known.state() == ServerState::Ready && *before != driver;
+    is_new.then(|| {
+        put_server(ServerRecord {
+            driver: Some(driver),
+            ..known.clone()
+        })
+    })
+}

@@ -1,0 +1,139 @@
+//! Chooses the server group and the server of a new session.
+
+use std::collections::BTreeMap;
+
+use libra_config::{Config, server_groups};
+use libra_proto::registry::{CreateSession, Mode, NewServer, ServerGroupSettings};
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_endpoint, group_name};
+use libra_raft::registry::Registry;
+use sha2::{Digest as _, Sha256};
+use uuid::Uuid;
+
+use crate::sessions::conf::is_fixed_conf;
+use crate::{Caller, ErrorCode, Service, ServiceError};
+
+/// Name of a Spark setting. Its value is a hash of the Spark settings in the configuration file. New sessions do not
+/// use a spare server that was launched with a different hash.
+const FILE_HASH_KEY: &str = "spark.libra.settings";
+
+/// The settings of a server group. `None` if its servers are fixed, or if there is no such group.
+pub fn settings_of_group(
+    registry: &Registry,
+    config: &Config,
+    name: &str,
+) -> Option<ServerGroupSettings> {
+    let recorded = registry.group_settings(name).cloned();
+    recorded.or_else(|| server_groups::from_old_keys(config).filter(|_| name == DEFAULT_GROUP))
+}
+
+/// Whether Spark reads this setting of a session only when the session's server is launched.
+pub(crate) fn is_launch_key(key: &str) -> bool {
+    key.starts_with("spark.") && (is_fixed_conf(key) || !key.starts_with("spark.sql."))
+}
+
+/// Returns the Spark settings that an exclusive server gets in addition to those of the configuration file: those of
+/// its group, those of its session that Spark reads only at launch, and `FILE_HASH_KEY`.
+pub fn launch_conf(
+    config: &Config,
+    group: &ServerGroupSettings,
+    session: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let own = session
+        .iter()
+        .filter(|(key, _)| is_launch_key(key) || group.conf.contains_key(*key));
+    let mut conf = group.conf.clone();
+    conf.extend(own.map(|(key, value)| (key.clone(), value.clone())));
+    let spark = &config.spark;
+    let text = format!(
+        "{:?}{:?}{:?}{:?}",
+        spark.launch.master, spark.conf, spark.launch.conf, spark.catalog
+    );
+    conf.insert(
+        FILE_HASH_KEY.to_owned(),
+        format!("{:x}", Sha256::digest(text)),
+    );
+    conf
+}
+
+impl Service {
+    /// The server group of a pool. An empty name means the caller's default pool.
+    pub(crate) fn group_for(&self, caller: &Caller, pool: &str) -> String {
+        let default = pool.is_empty().then(|| self.default_pool(caller));
+        self.view(|registry| {
+            registry
+                .group_of_pool(default.as_deref().unwrap_or(pool))
+                .to_owned()
+        })
+    }
+
+    fn exclusive_settings(&self, group: &str) -> Option<ServerGroupSettings> {
+        let config = self.config();
+        self.view(|registry| settings_of_group(registry, &config, group))
+            .filter(|it| it.exclusive)
+    }
+
+    /// Whether each new session of the group gets a server of its own.
+    pub(crate) fn is_exclusive(&self, group: &str) -> bool {
+        self.exclusive_settings(group).is_some()
+    }
+
+    /// Sets the endpoint of a new session, and the server to launch if it gets one of its own. Returns whether the
+    /// endpoint has changed.
+    ///
+    /// # Errors
+    /// When no server of its group can take the session.
+    pub(crate) fn place(&self, create: &mut CreateSession) -> Result<bool, ServiceError> {
+        let (config, group) = (self.config(), group_name(&create.server_group));
+        let exclusive = self.exclusive_settings(group);
+        let endpoint = match exclusive {
+            None => self.next_endpoint(group)?,
+            Some(_) if config.session.mode == Mode::Isolated => {
+                exclusive_endpoint(&create.session_id)
+            }
+            Some(_) => {
+                let message = format!(
+                    "the server group {group} is exclusive, which needs the session mode ISOLATED"
+                );
+                return Err(ServiceError::new(ErrorCode::ModeShared, message));
+            }
+        };
+        create.application = exclusive.map(|settings| NewServer {
+            id: Uuid::new_v4().to_string(),
+            conf: launch_conf(&config, &settings, &create.conf),
+        });
+        Ok(std::mem::replace(&mut create.endpoint, endpoint) != create.endpoint)
+    }
+
+    /// Chooses the endpoint for the next session of a group with shared servers. A fixed server that is down is chosen
+    /// only if all are down. The session then starts as soon as its server is back.
+    ///
+    /// # Errors
+    /// When no endpoint takes new sessions.
+    pub(crate) fn next_endpoint(&self, group: &str) -> Result<String, ServiceError> {
+        self.inner
+            .options
+            .endpoints
+            .least_loaded(group, |_| true)
+            .ok_or_else(|| {
+                let message = "all Spark endpoints are drained: none takes new sessions";
+                ServiceError::new(ErrorCode::NoEndpoint, message)
+            })
+    }
+
+    /// Fails with Spark's reason if the group has no server because their starts keep failing.
+    pub(crate) fn refuse_if_starts_fail(&self, group: &str) -> Result<(), ServiceError> {
+        let failed = self.view(|registry| {
+            let has_none = registry
+                .launched_in(group)
+                .all(|it| it.is_ending() || it.draining);
+            let failed = registry.server_group(group)?.failed_starts.clone();
+            failed.filter(|it| has_none && it.count >= MAX_FAILED_STARTS)
+        });
+        let Some(failed) = failed else { return Ok(()) };
+        let message = format!(
+            "{} servers of the server group {group} have failed to start. The last one: {}",
+            failed.count, failed.reason
+        );
+        Err(ServiceError::new(ErrorCode::SparkUnusable, message))
+    }
+}

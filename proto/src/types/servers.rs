@@ -1,0 +1,171 @@
+//! Spark servers and server groups.
+//!
+//! A session's *endpoint* is the name under which its statements queue. Mostly it is the id of a shared server.
+
+use crate::registry::{
+    EndpointRecord, PoolRecord, ServerAction, ServerKind, ServerRecord, ServerState, SessionRecord,
+    SessionState,
+};
+
+/// The server group of all pools that name none.
+pub const DEFAULT_GROUP: &str = "default";
+/// After this many failed starts in a row, a group without a server gives Spark's error to those who wait.
+pub const MAX_FAILED_STARTS: u32 = 3;
+
+const PARKED_PREFIX: &str = "group/";
+const EXCLUSIVE_PREFIX: &str = "application/";
+/// How long a call of a client asks for a server. A call waits for 50 s, and clients pause up to 60 s before the next.
+const CALL_COUNTS_FOR_MS: u64 = 120_000;
+/// How long an owner tries to move a session for load.
+const MOVE_TIMEOUT_MS: u64 = 10_000;
+
+/// The name of the group in a record's field `server_group`.
+pub fn group_name(stored: &str) -> &str {
+    if stored.is_empty() {
+        DEFAULT_GROUP
+    } else {
+        stored
+    }
+}
+
+/// The opposite of [`group_name`]. Records of the group `default` stay as older nodes have them.
+pub fn stored_group(name: &str) -> String {
+    if name == DEFAULT_GROUP { "" } else { name }.to_owned()
+}
+
+/// The endpoint of the group's sessions that have no server.
+pub fn parked_endpoint(group: &str) -> String {
+    format!("{PARKED_PREFIX}{group}")
+}
+
+/// The endpoint of a session with an exclusive server. It stays the same when the server is replaced.
+pub fn exclusive_endpoint(session: &str) -> String {
+    format!("{EXCLUSIVE_PREFIX}{session}")
+}
+
+/// The opposite of [`exclusive_endpoint`]. `None` for other endpoints.
+pub fn session_of_endpoint(endpoint: &str) -> Option<&str> {
+    endpoint.strip_prefix(EXCLUSIVE_PREFIX)
+}
+
+impl PoolRecord {
+    /// The name of its server group.
+    pub fn group(&self) -> &str {
+        group_name(&self.server_group)
+    }
+}
+
+impl SessionRecord {
+    /// The name of its server group.
+    pub fn group(&self) -> &str {
+        group_name(&self.server_group)
+    }
+
+    /// Whether the session lives without a server. Its state is in the registry.
+    pub fn is_parked(&self) -> bool {
+        self.state() == SessionState::Starting && self.endpoint.starts_with(PARKED_PREFIX)
+    }
+
+    /// Whether a call of its client that is no statement waits for a server.
+    pub fn has_waiting_call(&self, now_ms: u64) -> bool {
+        self.called_at_ms != 0 && now_ms < self.called_at_ms.saturating_add(CALL_COUNTS_FOR_MS)
+    }
+
+    /// The server to which the session should move now, for load.
+    pub fn pending_move(&self, now_ms: u64) -> Option<&str> {
+        let is_pending = !self.move_target.is_empty()
+            && self.move_target != self.endpoint
+            && now_ms < self.placed_at_ms.saturating_add(MOVE_TIMEOUT_MS);
+        is_pending.then_some(&self.move_target)
+    }
+}
+
+impl ServerRecord {
+    /// The name of its server group.
+    pub fn group(&self) -> &str {
+        group_name(&self.server_group)
+    }
+
+    pub fn is_fixed(&self) -> bool {
+        self.kind() == ServerKind::Fixed
+    }
+
+    pub fn is_elastic(&self) -> bool {
+        self.kind() == ServerKind::Elastic
+    }
+
+    pub fn is_exclusive(&self) -> bool {
+        self.kind() == ServerKind::Exclusive
+    }
+
+    pub fn is_ending(&self) -> bool {
+        self.state() == ServerState::Ending
+    }
+
+    /// Whether it is an exclusive server that waits for its session.
+    pub fn is_spare(&self) -> bool {
+        self.is_exclusive() && self.session_id.is_empty() && !self.is_ending()
+    }
+
+    /// Whether it is a shared server that may get more sessions.
+    pub fn takes_sessions(&self) -> bool {
+        !self.is_exclusive() && self.state() == ServerState::Ready && !self.draining
+    }
+
+    /// The endpoint of its sessions.
+    pub fn endpoint(&self) -> String {
+        match self.session_id.as_str() {
+            "" => self.id.clone(),
+            session => exclusive_endpoint(session),
+        }
+    }
+
+    /// What the server lacks before it can run statements; empty if it lacks nothing.
+    pub fn waits_for(&self) -> &str {
+        match (self.state(), &self.launch, &self.driver) {
+            (ServerState::Starting, Some(launch), _) => &launch.waits_for,
+            (ServerState::Ready, _, Some(driver)) if driver.lacks_executors => {
+                "a worker with enough free cores and memory for an executor"
+            }
+            _ => "",
+        }
+    }
+}
+
+impl From<EndpointRecord> for ServerRecord {
+    fn from(endpoint: EndpointRecord) -> Self {
+        Self {
+            id: endpoint.name,
+            kind: ServerKind::Fixed.into(),
+            state: ServerState::Ready.into(),
+            warm: true,
+            parameters: endpoint.parameters,
+            has_secrets: endpoint.has_secrets,
+            slots: endpoint.slots,
+            draining: endpoint.draining,
+            from_file: endpoint.from_file,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<ServerRecord> for EndpointRecord {
+    fn from(server: ServerRecord) -> Self {
+        Self {
+            name: server.id,
+            parameters: server.parameters,
+            has_secrets: server.has_secrets,
+            slots: server.slots,
+            draining: server.draining,
+            from_file: server.from_file,
+        }
+    }
+}
+
+impl ServerAction {
+    /// The word for the action in the APIs, such as `started`.
+    pub fn label(self) -> String {
+        let name = self.as_str_name().trim_start_matches("SERVER_ACTION_");
+        name.to_ascii_lowercase()
+    }
+}

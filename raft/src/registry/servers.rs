@@ -1,0 +1,278 @@
+//! Queries about Spark servers and server groups.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use libra_proto::registry::{
+    NodeState, PoolRecord, ServerGroupRecord, ServerGroupSettings, ServerRecord, ServerState,
+    SessionRecord,
+};
+use libra_proto::types::{
+    DEFAULT_GROUP, JobId, NodeId, SERVER_GROUPS_LEVEL, fit_reserves, session_of_endpoint,
+};
+
+use super::records::{holds_slot, waits_for_other, waits_for_slot};
+use super::state::Registry;
+
+/// A server is replaced if it has kept the slot of an ended statement for this long.
+const MAX_KEPT_SLOT_MS: u64 = 300_000;
+
+/// The slots that a session holds and waits for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SessionDemand<'a> {
+    /// Slots that it holds on its own server.
+    pub running: u32,
+    /// Slots of the statements that it has left behind on other servers.
+    pub left_behind: u32,
+    /// Statements that wait for nothing but a slot or a server.
+    pub waiting: u32,
+    /// When the oldest of them was accepted.
+    pub waiting_since_ms: u64,
+    /// The pool of that statement, or else of a running one. Empty if there is none.
+    pub pool: &'a str,
+}
+
+impl Registry {
+    /// Whether all nodes know server groups.
+    pub fn has_server_groups(&self) -> bool {
+        self.feature_level() >= SERVER_GROUPS_LEVEL
+    }
+
+    /// All Spark servers by id, including those that are ending.
+    pub fn servers(&self) -> impl Iterator<Item = &ServerRecord> {
+        self.records.servers.values()
+    }
+
+    pub fn server(&self, id: &str) -> Option<&ServerRecord> {
+        self.records.servers.get(id)
+    }
+
+    pub fn fixed_servers(&self) -> impl Iterator<Item = &ServerRecord> {
+        self.servers().filter(|it| it.is_fixed())
+    }
+
+    pub fn launched_servers(&self) -> impl Iterator<Item = &ServerRecord> {
+        self.servers().filter(|it| !it.is_fixed())
+    }
+
+    /// The servers that count towards the group's `max`: all launched ones, until they have certainly ended.
+    pub fn launched_in<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a ServerRecord> {
+        self.launched_servers()
+            .filter(move |it| it.group() == group)
+    }
+
+    /// The fixed or elastic server with this id.
+    pub fn shared_server(&self, id: &str) -> Option<&ServerRecord> {
+        self.server(id).filter(|it| !it.is_exclusive())
+    }
+
+    /// The server behind a session's endpoint, if there is one now.
+    pub fn server_at(&self, endpoint: &str) -> Option<&ServerRecord> {
+        match session_of_endpoint(endpoint) {
+            Some(id) => self.server(&self.records.sessions.get(id)?.application_id),
+            None => self.server(endpoint),
+        }
+    }
+
+    /// The spare server for a new session with these settings. A server that is ready is preferred.
+    pub(super) fn spare_server(
+        &self,
+        group: &str,
+        conf: &BTreeMap<String, String>,
+    ) -> Option<&ServerRecord> {
+        let fitting = self
+            .servers()
+            .filter(|it| it.is_spare() && it.group() == group && it.conf == *conf);
+        fitting.max_by_key(|it| {
+            (
+                it.state() == ServerState::Ready,
+                it.warm,
+                Reverse(it.since_ms),
+            )
+        })
+    }
+
+    /// Number of exclusive servers whose driver is lost and may still run.
+    pub(super) fn lost_exclusive_servers(&self) -> usize {
+        self.servers()
+            .filter(|it| it.lost && it.is_exclusive())
+            .count()
+    }
+
+    /// The node that launches, watches and ends a server. `None` = the leader.
+    pub fn controller_of(&self, server: &ServerRecord) -> Option<u64> {
+        if let Some(session) = self.records.sessions.get(&server.session_id) {
+            return Some(session.owner_node);
+        }
+        let node = self.node(NodeId(server.controller_node))?;
+        node.state().is_up().then_some(node.node_id)
+    }
+
+    /// Whether the sessions of a shared server must leave: it is drained, or elastic servers have replaced the fixed ones.
+    pub fn is_being_emptied(&self, server: &ServerRecord) -> bool {
+        server.draining || server.is_fixed() && self.is_elastic(DEFAULT_GROUP)
+    }
+
+    /// Whether a session, a statement, an unread result or a lock still needs the server. Kept slots do not.
+    pub fn is_server_in_use(&self, id: &str) -> bool {
+        self.unended_sessions().any(|it| it.endpoint == id)
+            || self.running_statements().any(|it| it.endpoint == id)
+            || self.locks().any(|(owner, _)| owner.server == id)
+    }
+
+    /// The live sessions, and those that are closing.
+    pub(super) fn unended_sessions(&self) -> impl Iterator<Item = &SessionRecord> {
+        let ids = self.index.live_sessions.iter();
+        ids.filter_map(|id| Some(self.records.sessions.get(id)?.as_ref()))
+    }
+
+    /// The names of all server groups, `default` first.
+    pub fn server_group_names(&self) -> impl Iterator<Item = &str> {
+        let recorded = self.records.server_groups.keys().map(String::as_str);
+        std::iter::once(DEFAULT_GROUP).chain(recorded.filter(|it| *it != DEFAULT_GROUP))
+    }
+
+    /// The record of a server group. `default` has one only after its first change.
+    pub fn server_group(&self, name: &str) -> Option<&ServerGroupRecord> {
+        self.records.server_groups.get(name)
+    }
+
+    /// `None` for an unknown group, and for `default` while it follows `spark.remote` or `spark.launch`.
+    pub fn group_settings(&self, name: &str) -> Option<&ServerGroupSettings> {
+        self.server_group(name)?.settings.as_ref()
+    }
+
+    /// Whether the group's servers are shared, and come and go with its load.
+    pub fn is_elastic(&self, group: &str) -> bool {
+        self.group_settings(group).is_some_and(|it| !it.exclusive)
+    }
+
+    /// The server group of a pool; `default` for an unknown pool.
+    pub fn group_of_pool(&self, pool: &str) -> &str {
+        self.pool(pool).map_or(DEFAULT_GROUP, PoolRecord::group)
+    }
+
+    /// The slots of each server of the group that has no number of its own.
+    pub fn slots_of_group(&self, group: &str) -> u32 {
+        match self.group_settings(group).map_or(0, |it| it.slots) {
+            0 => self.settings().map_or(0, |it| it.slots),
+            slots => slots,
+        }
+    }
+
+    /// The reserved slots of each pool of the group that wants some, on a server with so many slots.
+    pub fn reserves_in_group(&self, group: &str, slots: u32) -> Vec<(&PoolRecord, u32)> {
+        let pools = self
+            .pools()
+            .filter(|it| it.reserved_slots > 0 && it.group() == group);
+        let pools: Vec<_> = pools.collect();
+        let configured: Vec<u32> = pools.iter().map(|it| it.reserved_slots).collect();
+        pools
+            .into_iter()
+            .zip(fit_reserves(slots, &configured))
+            .collect()
+    }
+
+    /// The hash of plug-in and Spark settings, if all nodes report the same. So an upgrade replaces each server once.
+    fn agreed_launch_hash(&self) -> Option<&str> {
+        let mut nodes = self.nodes().filter(|it| it.state() != NodeState::Down);
+        let hash = nodes.next()?.launch_hash.as_str();
+        (!hash.is_empty() && nodes.all(|it| it.launch_hash == hash)).then_some(hash)
+    }
+
+    /// Why a launched server must be replaced; `None` if it need not. `conf` = the settings that it should have.
+    pub fn why_outdated(
+        &self,
+        server: &ServerRecord,
+        conf: &BTreeMap<String, String>,
+        max_age_ms: u64,
+        now_ms: u64,
+    ) -> Option<&'static str> {
+        let hashes = server.launch.as_ref().zip(self.agreed_launch_hash());
+        let mut kept = self
+            .kept_slots(&server.id)
+            .filter_map(|it| self.statement(JobId(it.job)));
+        if server.conf != *conf {
+            Some("the Spark settings of its group have changed")
+        } else if hashes.is_some_and(|(launch, agreed)| launch.launch_hash != agreed) {
+            Some("the nodes have another plug-in, or other Spark settings")
+        } else if server.warm
+            && max_age_ms != 0
+            && now_ms.saturating_sub(server.since_ms) >= max_age_ms
+        {
+            Some("it has reached max-age-hours")
+        } else if kept.any(|it| now_ms.saturating_sub(it.completed_at_ms) >= MAX_KEPT_SLOT_MS) {
+            Some("a statement that ended 5 minutes ago still has tasks there")
+        } else {
+            None
+        }
+    }
+
+    /// The live sessions of a group that share its servers, each with its demand. Statements that a paused pool or a
+    /// pool's limit holds back do not count.
+    pub fn demand_of_group<'a>(
+        &'a self,
+        group: &'a str,
+    ) -> impl Iterator<Item = (&'a SessionRecord, SessionDemand<'a>)> {
+        let room = |pool: &'a PoolRecord| (pool.name.as_str(), self.room_in_pool("", pool));
+        let mut room: BTreeMap<&str, u32> = self.pools().map(room).collect();
+        self.live_sessions()
+            .filter(move |it| it.group() == group && session_of_endpoint(&it.endpoint).is_none())
+            .map(move |session| (session, self.demand_of_session(session, &mut room)))
+    }
+
+    /// `room` = how many more statements each pool may run. The session's waiting statements are taken off it.
+    fn demand_of_session(
+        &self,
+        session: &SessionRecord,
+        room: &mut BTreeMap<&str, u32>,
+    ) -> SessionDemand<'_> {
+        let mut demand = SessionDemand::default();
+        let jobs = self.index.sessions.get(&session.session_id).into_iter();
+        for statement in jobs
+            .flat_map(|it| &it.active)
+            .filter_map(|it| self.statement(*it))
+        {
+            if demand.pool.is_empty() {
+                demand.pool = &statement.pool;
+            }
+            if !waits_for_slot(statement) {
+                let count = match statement.left_behind_in {
+                    Some(_) => &mut demand.left_behind,
+                    None => &mut demand.running,
+                };
+                *count += u32::from(holds_slot(statement));
+                continue;
+            }
+            let has_client = statement
+                .forwarded
+                .as_ref()
+                .is_none_or(|it| it.left_at_ms == 0);
+            if has_client
+                && !waits_for_other(statement)
+                && let Some(room) = room.get_mut(statement.pool.as_str()).filter(|it| **it > 0)
+            {
+                *room -= 1;
+                demand.waiting += 1;
+                if demand.waiting == 1 {
+                    (demand.pool, demand.waiting_since_ms) =
+                        (&statement.pool, statement.submitted_at_ms);
+                }
+            }
+        }
+        demand
+    }
+
+    /// When the session last opened or started a statement; 0 = never.
+    pub fn last_use_ms(&self, session: &SessionRecord) -> u64 {
+        let jobs = self.index.sessions.get(&session.session_id);
+        let last = jobs.and_then(|it| self.statement(*it.all.last()?));
+        // A move is no use, so only the first Spark session counts.
+        let first = session
+            .incarnation
+            .as_ref()
+            .filter(|_| session.resets.is_empty());
+        last.map_or(0, |it| it.started_at_ms)
+            .max(first.map_or(0, |it| it.opened_at_ms))
+    }
+}
