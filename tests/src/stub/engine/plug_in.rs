@@ -23,8 +23,9 @@ impl Engine {
             _ if !self.settings.plug_in => Vec::new(),
             ConfRequest::GetOption(keys) if keys.is_empty() => {
                 // The stub has no tables, so it never reports a lock.
-                let hello =
-                    json!({"protocol": 1, "sparkVersion": "stub", "features": ["table-locks"]});
+                let mut features = vec!["table-locks"];
+                features.extend((!self.settings.catalog_id.is_empty()).then_some("catalog-id"));
+                let hello = json!({"protocol": 1, "sparkVersion": "stub", "features": features});
                 let (key, value) = (String::new(), Some(hello.to_string()));
                 vec![ConfPair { key, value }]
             }
@@ -65,6 +66,9 @@ impl Engine {
     }
 
     fn report(&self, key: &str) -> Option<Value> {
+        if key == "libra.catalog-id" {
+            return Some(json!(self.settings.catalog_id));
+        }
         if key == TASKS_KEY {
             return Some(json!(self.running_tasks()));
         }

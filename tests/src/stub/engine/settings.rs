@@ -103,6 +103,8 @@ pub struct Settings {
     pub plug_in: bool,
     /// Whether the plug-in notes the state of sessions, so that they can continue on another server.
     pub keeps_state: bool,
+    /// The id of its catalog. Sessions move for load between servers with the same id. Empty = a private catalog.
+    pub catalog_id: String,
     /// Whether the tasks of cancelled statements go on, like those of Spark's generated code, which
     /// ignore interrupts. They end when this becomes false.
     pub ignores_interrupts: bool,
@@ -147,6 +149,7 @@ impl Default for Settings {
             restart_ms: 500,
             plug_in: true,
             keeps_state: false,
+            catalog_id: String::new(),
             ignores_interrupts: false,
             plans: json!({"plans": [[]], "stages": []}),
             operations: None,

@@ -23,8 +23,8 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.util.Either;
 
 /**
- * The driver of a Spark application that Libra has launched for one session. It runs a Spark
- * Connect server.
+ * The driver of a Spark application that Libra has launched, for one session or for a server group.
+ * It runs a Spark Connect server.
  *
  * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If Libra
  * launched several drivers for one application, only the first gets permission. The driver then
@@ -80,7 +80,6 @@ public final class Application {
     Thread signs = new Thread(application::showLife, "libra");
     signs.setDaemon(true);
     signs.start();
-    CoreScheduler.disableReserves();
     SparkSession session = application.serve();
     application.hasStarted = true;
     SparkContext context = session.sparkContext();
@@ -115,7 +114,6 @@ public final class Application {
     byte[] random = new byte[32];
     new SecureRandom().nextBytes(random);
     String token = HexFormat.of().formatHex(random);
-    System.setProperty("spark.connect.authenticate.token", token);
     System.setProperty("spark.connect.grpc.binding.port", "0");
     System.setProperty(INTERCEPTORS, LibraInterceptor.class.getName());
     String address = System.getenv("SPARK_LOCAL_IP");
@@ -124,6 +122,16 @@ public final class Application {
     }
     try {
       SparkVersion.checkCompatible();
+      if (Boolean.getBoolean("spark.libra.sharedServer")) {
+        // Each session can read the server's settings. With the token it could act as any user.
+        JdkInternals.setEnvironmentVariable("SPARK_CONNECT_AUTHENTICATE_TOKEN", token);
+        // Spark's own Connect server keeps the uploads of sessions apart in this way.
+        System.setProperty("spark.sql.artifact.isolation.enabled", "true");
+        System.setProperty("spark.sql.artifact.isolation.alwaysApplyClassloader", "true");
+      } else {
+        System.setProperty("spark.connect.authenticate.token", token);
+        CoreScheduler.disableReserves();
+      }
       String python = System.getProperty("spark.pyspark.python");
       if (python != null) {
         // Spark Connect reads the Python executable for UDFs only from this environment variable.

@@ -25,6 +25,7 @@ import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
+import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
@@ -110,6 +111,7 @@ final class LibraExtensions {
     shareTables(extensions);
     // This comes last, because a result key describes the plan that the rules above have made.
     ResultReuse.install(extensions);
+    extensions.injectPlanNormalizationRule(session -> new NoteCachedPlans((SparkSession) session));
   }
 
   /**

@@ -20,6 +20,7 @@ import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.GrantRequest;
+import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
@@ -124,6 +125,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OBJECT_INFO_KEY_PREFIX ->
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
+      case Protocol.CATALOG_ID_KEY -> Json.write(CatalogId.of(context()));
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
       case Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX ->
           Json.write(CancellableWrite.markCancelledAndGetStatus(argument));

@@ -25,6 +25,7 @@ public final class CallStack {
 
   static final Frame EXPLAIN = new Frame(ExplainCommand.class, "run");
   static final Frame CACHE_QUERY = new Frame(CacheManager.class, "cacheQueryInternal");
+  static final Frame CACHE_REQUEST = new Frame(CacheManager.class, "cacheQuery");
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
   static final Frame CLIENTS_REFRESH =
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
@@ -68,6 +69,11 @@ public final class CallStack {
    */
   public static boolean isAddingQueryToCache() {
     return CACHE_QUERY.isOnStack();
+  }
+
+  /** Returns whether the current thread normalizes a plan that somebody wants to cache. */
+  public static boolean isComputingCacheKey() {
+    return CACHE_REQUEST.isOnStack() && !CACHE_QUERY.isOnStack();
   }
 
   /** Returns whether the current thread is inside {@code catalog.refreshTable}. */

@@ -19,7 +19,8 @@ public final class Protocol {
           "promises",
           "stopped-write",
           "reserves",
-          "reuse");
+          "reuse",
+          "catalog-id");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or
@@ -146,6 +147,9 @@ public final class Protocol {
    * operation's last response returns its {@link ReuseMessages.Report}, or null if there is none.
    */
   public static final String REUSE_KEY_PREFIX = "libra.reuse/";
+
+  /** Reading this key returns a text that is equal for servers with the same tables. */
+  public static final String CATALOG_ID_KEY = "libra.catalog-id";
 
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";

@@ -12,6 +12,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.CreateDataFrameViewCommand;
+import org.apache.spark.connect.proto.MlCommand;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SqlCommand;
 import org.apache.spark.sql.Dataset;
@@ -181,7 +182,13 @@ final class SessionCalls {
       }
       case CREATE_RESOURCE_PROFILE_COMMAND ->
           lost.put("resource profiles", "they belong to the server; build them again");
-      case ML_COMMAND -> lost.put("models", "they are in the server's memory; save them");
+      case ML_COMMAND -> {
+        // PySpark cleans the cache of models at each exit, also if it has never had one.
+        MlCommand ml = command.getMlCommand();
+        if (!ml.hasCleanCache() && !ml.hasDelete() && !ml.hasGetCacheInfo()) {
+          lost.put("models", "they are in the server's memory; save them");
+        }
+      }
       default -> {}
     }
   }

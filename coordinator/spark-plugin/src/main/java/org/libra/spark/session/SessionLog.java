@@ -24,6 +24,9 @@ final class SessionLog {
   /** The {@code kind} of an entry that marks an object as not restorable on another server. */
   static final String LOST = "lost";
 
+  /** The {@code kind} of the entry that says that the session has cached data on this server. */
+  static final String CACHE = "cache";
+
   /** Kinds of session state that can affect any request, even one that does not mention them. */
   private static final Set<String> AMBIENT = Set.of("setting", "schema", "path");
 
@@ -87,11 +90,19 @@ final class SessionLog {
    * object as restorable again.
    */
   void setLoss(String what, String why) {
-    String value = why == null ? "" : Json.write(why);
+    set(LOST, what, why == null ? "" : Json.write(why));
+  }
+
+  void setHasCache(boolean hasCache) {
+    set(CACHE, "cached data", hasCache ? "true" : "");
+  }
+
+  /** Adds an entry, unless the object has this value already. */
+  private void set(String kind, String name, String value) {
     Stream<Entry> known =
-        entries.stream().filter(entry -> entry.kind.equals(LOST) && entry.name.equals(what));
+        entries.stream().filter(entry -> entry.kind.equals(kind) && entry.name.equals(name));
     if (!known.reduce((first, next) -> next).map(Entry::value).orElse("").equals(value)) {
-      add(LOST, what, value, null);
+      add(kind, name, value, null);
     }
   }
 
@@ -102,7 +113,7 @@ final class SessionLog {
     for (int i = entries.size() - 1; i >= 0; i--) {
       Entry entry = entries.get(i);
       Entry later = next.get(entry.object());
-      boolean canBeNeeded = !entry.kind.equals(LOST);
+      boolean canBeNeeded = !entry.kind.equals(LOST) && !entry.kind.equals(CACHE);
       if (later == null || (canBeNeeded && isNeeded(entry, later, calls))) {
         used.add(entry);
         next.put(entry.object(), entry);

@@ -33,6 +33,7 @@ final class SessionState {
   private final SessionCalls calls;
   private final SessionUploads uploads;
   private final SessionSecrets secrets;
+  private final SessionCaches caches = new SessionCaches();
   private SessionLog log = new SessionLog(0, List.of());
 
   /** The result of {@link #restore}; null until it has run. */
@@ -62,6 +63,10 @@ final class SessionState {
 
   SessionCalls calls() {
     return calls;
+  }
+
+  SessionCaches caches() {
+    return caches;
   }
 
   SessionUploads uploads() {
@@ -149,6 +154,10 @@ final class SessionState {
    * failure of the same object.
    */
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
+    if (entry.kind().equals(SessionLog.CACHE)) {
+      // Only an older coordinator sends this entry. The next report removes it.
+      return;
+    }
     try {
       if (entry.kind().equals(SessionUploads.KIND)) {
         uploads.restore(entry.name(), Json.read(entry.value(), Upload.class));
@@ -203,6 +212,7 @@ final class SessionState {
           }
         });
     calls.addLosses(log);
+    log.setHasCache(caches.hasAnyIn(holder.session().sharedState().cacheManager()));
     known = present;
     List<Long> kept = new ArrayList<>();
     List<SessionMessages.Entry> added = new ArrayList<>();

@@ -1,12 +1,14 @@
 package org.libra.spark.session;
 
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SessionStatus;
@@ -56,6 +58,13 @@ public final class SessionStates {
   private static SessionState state(String user, String session) {
     SessionHolder holder = STATES.isEmpty() ? null : holder(user, session);
     return holder == null ? null : STATES.get(holder);
+  }
+
+  static Optional<SessionState> stateOf(SparkSession session) {
+    return STATES.keySet().stream()
+        .filter(holder -> holder.session() == session)
+        .findAny()
+        .map(STATES::get);
   }
 
   /**

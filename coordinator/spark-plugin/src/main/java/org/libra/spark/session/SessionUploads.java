@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.StandardCopyOption;
 import java.security.GeneralSecurityException;
 import java.security.SecureRandom;
@@ -90,6 +91,12 @@ final class SessionUploads {
       try (InputStream data = open(name)) {
         checkRoom(log, data.available());
         log.add(KIND, name, save(data), null);
+        log.setLoss(KIND + " " + name, null);
+      } catch (NoSuchFileException missing) {
+        // Libra can ask for changes during an upload. The loss keeps the session here until its
+        // end.
+        noted.add(name);
+        log.setLoss(KIND + " " + name, "Spark does not have all of it");
       } catch (IOException | GeneralSecurityException | RuntimeException error) {
         LOG.warn("cannot keep {}", name, error);
         log.setLoss(KIND + " " + name, String.valueOf(error.getMessage()));
@@ -144,7 +151,7 @@ final class SessionUploads {
     BlockManager blocks = SparkEnv.get().blockManager();
     Option<BlockData> data = id.isEmpty() ? Option.empty() : blocks.getLocalBytes(id.get());
     if (data.isEmpty()) {
-      throw new IOException("Spark no longer has the rows");
+      throw new NoSuchFileException(name);
     }
     try (InputStream rows = data.get().toInputStream()) {
       return new ByteArrayInputStream(rows.readAllBytes());

@@ -10,9 +10,11 @@ import org.apache.spark.sql.connect.service.SessionHolder;
  * can read it. By default it is {@code _libra} in Spark's warehouse folder.
  */
 record SharedFolder(SessionHolder holder) {
+  static final String KEY = "spark.libra.sharedFolder";
+
   Path path(String name) {
     // Use the server's setting, so that a session cannot choose where keys are read or written.
-    String chosen = holder.session().sparkContext().conf().get("spark.libra.sharedFolder", "");
+    String chosen = holder.session().sparkContext().conf().get(KEY, "");
     return chosen.isBlank()
         ? new Path(holder.session().sessionState().conf().warehousePath(), "_libra/" + name)
         : new Path(chosen, name);

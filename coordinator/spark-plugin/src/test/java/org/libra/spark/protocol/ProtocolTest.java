@@ -107,7 +107,8 @@ class ProtocolTest {
             Protocol.LOCK_EXCHANGE_KEY,
             Protocol.PROMISES_KEY,
             Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX,
-            Protocol.REUSE_KEY_PREFIX);
+            Protocol.REUSE_KEY_PREFIX,
+            Protocol.CATALOG_ID_KEY);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,

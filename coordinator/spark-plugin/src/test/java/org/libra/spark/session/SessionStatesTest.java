@@ -34,6 +34,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import scala.Option;
+import scala.runtime.BoxedUnit;
 
 /**
  * What a session has on one server, it has on the next one too. Here, both are sessions of one
@@ -55,6 +56,12 @@ class SessionStatesTest {
             .config("spark.driver.host", "127.0.0.1")
             .config("spark.driver.bindAddress", "127.0.0.1")
             .config("spark.sql.warehouse.dir", folder.toString())
+            .withExtensions(
+                extensions -> {
+                  extensions.injectPlanNormalizationRule(
+                      session -> new NoteCachedPlans((SparkSession) session));
+                  return BoxedUnit.UNIT;
+                })
             .getOrCreate();
     SparkConnectService$.MODULE$.sessionManager().initializeBaseSession(() -> spark);
   }
@@ -154,6 +161,46 @@ class SessionStatesTest {
     open(one, JSON.createObjectNode()).sql("CREATE TEMPORARY VIEW mine AS SELECT 1");
     open(one, JSON.createObjectNode());
     assertEquals("[1]", rows(move(), "SELECT * FROM mine"));
+  }
+
+  private boolean hasCache(String session) throws Exception {
+    return changes(session, 0).path("entries").findValuesAsText("kind").contains("cache");
+  }
+
+  @Test
+  void aCacheIsReportedByTheSessionsThatHaveAskedForIt() throws Exception {
+    SparkSession session = open(one, JSON.createObjectNode());
+    SparkSession neighbour = open(other, JSON.createObjectNode());
+    run("CREATE TABLE hot (x INT) USING parquet");
+    for (Runnable caches :
+        List.<Runnable>of(
+            () -> session.sql("CACHE LAZY TABLE hot"),
+            () -> session.sql("CACHE LAZY TABLE copy AS SELECT x + 1 AS y FROM hot"),
+            () -> session.catalog().cacheTable("hot"),
+            () -> session.table("hot").filter("x > rand()").persist())) {
+      caches.run();
+      assertTrue(hasCache(one));
+      neighbour.sql("REFRESH TABLE hot");
+      assertEquals(List.of(true, false), List.of(hasCache(one), hasCache(other)));
+      neighbour.sql("CLEAR CACHE");
+      assertFalse(hasCache(one));
+    }
+    neighbour.sql("CACHE LAZY TABLE hot");
+    assertFalse(hasCache(one));
+    run("CACHE LAZY TABLE hot");
+    assertTrue(hasCache(one));
+    String next = UUID.randomUUID().toString();
+    open(next, changes(one, 0));
+    assertFalse(hasCache(next));
+  }
+
+  @Test
+  void anUploadIsKeptIfLibraAsksForChangesBeforeItsEnd(@TempDir Path folder) throws Exception {
+    open(one, JSON.createObjectNode());
+    beginUpload("files/slow");
+    assertEquals(List.of("lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
+    endUpload(folder, "files/slow");
+    assertEquals(List.of("upload"), changes(one, 0).path("entries").findValuesAsText("kind"));
   }
 
   @Test
@@ -510,10 +557,18 @@ class SessionStatesTest {
 
   /** Uploads ten bytes. */
   private void upload(Path folder, String name) throws Exception {
+    beginUpload(name);
+    endUpload(folder, name);
+  }
+
+  private void beginUpload(String name) {
     AddArtifactsRequest.Builder request = AddArtifactsRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getBeginChunkBuilder().setName(name);
     SessionStates.recordAndCheckIfMoving(request.build());
+  }
+
+  private void endUpload(Path folder, String name) throws Exception {
     Path file = Files.writeString(folder.resolve("data"), "0123456789");
     SparkConnectService$.MODULE$
         .sessionManager()

@@ -1,0 +1,95 @@
+package org.libra.spark.session;
+
+import com.google.common.hash.Hashing;
+import java.io.File;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.regex.Pattern;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.util.Utils;
+import org.libra.spark.protocol.Json;
+import scala.Tuple2;
+
+/**
+ * Identifies the tables and the {@link SharedFolder} of a server. Libra moves a session for load
+ * only between servers with the same id.
+ *
+ * <p>The id comes from the settings alone. In doubt two ids differ, because a session on the wrong
+ * server would read and write other tables.
+ */
+public final class CatalogId {
+  private static final String SESSION_CATALOG = "spark_catalog";
+
+  /** Matches a database that lives inside the server's process. */
+  private static final Pattern EMBEDDED = Pattern.compile("jdbc:derby:(?!//)|:mem(ory)?:|InMemory");
+
+  private static final Pattern LOOPBACK = Pattern.compile("//(localhost|127\\.|\\[::1])");
+
+  private CatalogId() {}
+
+  /** Returns the id of this server; empty if no other server can have its default catalog. */
+  public static String of(SparkContext context) {
+    return of(context.conf(), context.hadoopConfiguration(), Utils.localHostName());
+  }
+
+  /** {@code hadoop} includes {@code hive-site.xml}. {@code host} names the server's machine. */
+  static String of(SparkConf conf, Configuration hadoop, String host) {
+    Map<String, String> parts = new TreeMap<>();
+    for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
+      parts.put(setting._1(), setting._2());
+    }
+    // The plug-in adds this setting at the server's first call.
+    parts.keySet().removeIf(key -> key.endsWith(".cache-enabled"));
+    parts.put(SESSION_CATALOG + ".metastore", metastore(conf, hadoop));
+    String catalog = conf.get("spark.sql.defaultCatalog", SESSION_CATALOG);
+    for (Map.Entry<String, String> part : parts.entrySet()) {
+      if ((part.getKey() + ".").startsWith(catalog + ".")
+          && EMBEDDED.matcher(part.getValue()).find()) {
+        return "";
+      }
+    }
+    Path folder = folder(conf, hadoop);
+    String text = Json.write(new Object[] {catalog, parts, folder.toString()});
+    boolean isOnThisMachine =
+        LOOPBACK.matcher(text).find() || defaultWarehouse().equals(folder.getParent());
+    return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
+  }
+
+  /** Says where the session catalog keeps its tables. */
+  private static String metastore(SparkConf conf, Configuration hadoop) {
+    if (!conf.get("spark.sql.catalogImplementation", "").equals("hive")) {
+      return "InMemory";
+    }
+    String[] uris = hadoop.getTrimmedStrings("hive.metastore.uris");
+    String place =
+        uris.length > 0
+            ? new TreeSet<>(Arrays.asList(uris)).toString()
+            : hadoop.getTrimmed("javax.jdo.option.ConnectionURL", "jdbc:derby:metastore_db");
+    return place + " " + hadoop.get("metastore.catalog.default", "hive");
+  }
+
+  /**
+   * Returns the shared folder. Spark qualifies its warehouse at the first session, which must not
+   * change the id.
+   */
+  private static Path folder(SparkConf conf, Configuration hadoop) {
+    String ofHive = hadoop.get("hive.metastore.warehouse.dir", defaultWarehouse().toString());
+    String chosen = conf.get(SharedFolder.KEY, "");
+    Path folder =
+        chosen.isBlank()
+            ? new Path(conf.get("spark.sql.warehouse.dir", ofHive), "_libra")
+            : new Path(chosen);
+    return folder.makeQualified(
+        FileSystem.getDefaultUri(hadoop), new Path(new File("").getAbsolutePath()));
+  }
+
+  private static Path defaultWarehouse() {
+    return new Path("file:" + new File("spark-warehouse").getAbsolutePath());
+  }
+}

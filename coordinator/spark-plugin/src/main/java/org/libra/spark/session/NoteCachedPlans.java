@@ -1,0 +1,30 @@
+package org.libra.spark.session;
+
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.tables.RefreshStaleCacheEntries;
+
+/**
+ * Records which plans a session caches. It must be the last normalization rule, because the
+ * normalized plan is the key of Spark's cache.
+ */
+public final class NoteCachedPlans extends Rule<LogicalPlan> {
+  private final SparkSession session;
+
+  public NoteCachedPlans(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    // A session that only renews an entry has not asked for it.
+    if (CallStack.isComputingCacheKey()
+        && !RefreshStaleCacheEntries.isRebuilding()
+        && !CallStack.isInRefreshTable()) {
+      SessionStates.stateOf(session).ifPresent(state -> state.caches().note(plan));
+    }
+    return plan;
+  }
+}
