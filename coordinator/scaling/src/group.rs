@@ -69,6 +69,8 @@ pub struct Server {
     /// Time in the stage `Starting`, or since the end of that stage.
     pub age_ms: u64,
     pub is_draining: bool,
+    /// An operator has drained it, so the load never takes it back.
+    pub is_retired: bool,
     /// Whether it must be replaced.
     pub is_outdated: bool,
     /// The server that it was launched to replace, while that one exists.
@@ -185,8 +187,12 @@ impl Group {
     }
 
     pub fn need(&self) -> Need {
+        self.need_of(self.sessions.iter())
+    }
+
+    pub(crate) fn need_of<'a>(&self, sessions: impl Iterator<Item = &'a Session> + Clone) -> Need {
         let mut need = Need::default();
-        for session in &self.sessions {
+        for session in sessions.clone() {
             need.servers |= u32::from(session.server.is_none());
             need.slots += self.wanted_by(session);
             need.running += session.running + session.left_behind;
@@ -196,10 +202,7 @@ impl Group {
         // Pools with a reserve can use more of a server than the others. The work of those that can use at most so
         // many slots must fit into these slots.
         for usable in self.usable_slots.iter().map(|it| *it.max(&1)) {
-            let limited = self
-                .sessions
-                .iter()
-                .filter(|it| self.usable_by(it) <= usable);
+            let limited = sessions.clone().filter(|it| self.usable_by(it) <= usable);
             let wanted: u32 = limited.map(|it| self.wanted_by(it)).sum();
             need.servers = need.servers.max(wanted.div_ceil(usable));
         }

@@ -35,7 +35,10 @@ impl History {
             // A queue that has grown during a cold start says little about the load.
             self.recent.clear();
         } else {
-            self.recent.push_back((now_ms, need));
+            // The rest of that queue is parked. It waits for its turn to be restored, not for slots.
+            let placed = group.sessions.iter().filter(|it| it.server.is_some());
+            self.recent
+                .push_back((now_ms, group.need_of(placed).servers));
         }
         while self
             .recent

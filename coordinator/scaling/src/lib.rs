@@ -22,7 +22,7 @@ impl Scaler {
             Some(limits) => scale::decide(group, limits, &mut self.0, now_ms),
             None => Vec::new(),
         };
-        decisions.extend(moves::decide(group, &self.0, now_ms));
+        decisions.extend(moves::decide(group, &decisions, &self.0, now_ms));
         decisions
     }
 }

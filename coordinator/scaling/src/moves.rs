@@ -18,13 +18,21 @@ const MAX_ARRIVALS: u32 = 2;
 /// What a server will have when the moves are done.
 #[derive(Clone, Copy, Default)]
 struct Outlook {
+    /// It is about to drain or end.
+    is_closing: bool,
     waiting: u32,
     arrivals: u32,
     /// Sessions that have work.
     sessions: u32,
 }
 
-pub(crate) fn decide(group: &Group, history: &History, now_ms: u64) -> Vec<Decision> {
+/// `scaling` = what has just been decided about the servers.
+pub(crate) fn decide(
+    group: &Group,
+    scaling: &[Decision],
+    history: &History,
+    now_ms: u64,
+) -> Vec<Decision> {
     let is_due = |it: &Session| match it.server.map(|server| &group.servers[server]) {
         None => true,
         Some(server) => {
@@ -51,6 +59,13 @@ pub(crate) fn decide(group: &Group, history: &History, now_ms: u64) -> Vec<Decis
     for session in &group.sessions {
         if let Some(server) = session.arrives_at.or(session.server) {
             outlooks[server].add(session, session.arrives_at.is_some());
+        }
+    }
+    for decision in scaling {
+        if let Decision::Drain(server, _) | Decision::End(server, _) | Decision::GiveUp(server) =
+            decision
+        {
+            outlooks[*server].is_closing = true;
         }
     }
     let mut moves = Vec::new();
@@ -85,14 +100,13 @@ impl Outlook {
     }
 }
 
-/// The first server of a group takes work before it is warm.
+/// The only server of a group takes work before it is warm. Of several, one may never get an executor, and statements
+/// that have started there could not move to another.
 fn server_for_parked(group: &Group, outlooks: &[Outlook], session: &Session) -> Option<usize> {
-    let stage = if group.count(Server::is_ready) > 0 {
-        Stage::Ready
-    } else {
-        Stage::Warming
-    };
-    roomiest(group, outlooks, session, |it| it.stage == stage)
+    let is_alone = group.count(|it| it.stage != Stage::Ending) == 1;
+    roomiest(group, outlooks, session, |it| {
+        it.is_ready() || is_alone && it.stage == Stage::Warming && !it.lacks_room
+    })
 }
 
 fn server_with_free_slots(
@@ -124,7 +138,11 @@ fn roomiest(
     let servers = group.servers.iter().zip(outlooks).enumerate();
     servers
         .filter(|(_, (it, outlook))| {
-            fits(it) && it.is_active() && !it.is_down && outlook.arrivals < MAX_ARRIVALS
+            fits(it)
+                && it.is_active()
+                && !it.is_down
+                && !outlook.is_closing
+                && outlook.arrivals < MAX_ARRIVALS
         })
         .min_by_key(|(_, (it, outlook))| (Reverse(outlook.room(it, session)), it.is_outdated))
         .map(|(index, _)| index)

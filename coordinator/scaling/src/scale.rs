@@ -141,7 +141,25 @@ impl Rule<'_> {
             Some(server) => Decision::Undrain(server, reason(nth)),
             None => Decision::Launch(None, reason(nth)),
         };
-        (self.have + 1..=target).zip(sources).map(decide).collect()
+        let mut decisions: Vec<_> = (self.have + 1..=target).zip(sources).map(decide).collect();
+        if decisions.is_empty() {
+            let needed = lasting.unwrap_or(0).max(need.servers.min(1));
+            decisions.extend(self.take_back_pinned(needed.min(self.limits.max)));
+        }
+        decisions
+    }
+
+    /// A pinned server can drain for ever, and keep the place of a new one. If none can start, it takes sessions again,
+    /// even if it is outdated.
+    fn take_back_pinned(&self, needed: u32) -> Option<Decision> {
+        if self.group.count(|it| it.is_active() && !it.lacks_room) >= needed {
+            return None;
+        }
+        let (server, _) = self
+            .servers()
+            .find(|(_, it)| it.is_draining && it.is_pinned && !it.is_retired && !it.is_down)?;
+        let reason = format!("no other server can start, and {}", self.group.need());
+        Some(Decision::Undrain(server, reason))
     }
 
     fn allowed_launches(&self) -> u32 {

@@ -1,0 +1,296 @@
+//! One test for each thing that can go wrong with the rule. The checks of `checks.rs` run in all of them.
+
+use libra_scaling::{Decision, Server, Stage};
+
+use crate::world::{HOUR, MINUTE, START, World};
+
+impl World {
+    /// For so many seconds, the first `clients` run one statement of 2 s after another.
+    fn work(&mut self, clients: usize, seconds: u64) {
+        for _ in 0..seconds {
+            for client in 0..clients {
+                if self.clients[client].unfinished() == 0 {
+                    self.submit(client, 2);
+                }
+            }
+            self.step();
+        }
+    }
+
+    /// A group whose `servers` are just full, with an empty log.
+    fn busy(servers: u32, max: u32) -> Self {
+        let mut world = Self::new(max, 80);
+        world.work(10 * servers as usize, 5 * MINUTE);
+        assert_eq!(world.count(Server::is_ready), servers);
+        world.log.clear();
+        world
+    }
+
+    fn times_of(&self, is_kind: fn(&Decision) -> bool) -> Vec<u64> {
+        self.log
+            .iter()
+            .filter(|it| is_kind(&it.1))
+            .map(|it| it.0)
+            .collect()
+    }
+
+    fn launches(&self) -> Vec<u64> {
+        self.times_of(|it| matches!(it, Decision::Launch(..)))
+    }
+
+    fn moves(&self) -> Vec<u64> {
+        self.times_of(|it| matches!(it, Decision::Move { .. }))
+    }
+
+    /// Gives each server a pinned session that submits nothing.
+    fn pin_all_servers(&mut self) {
+        let unpinned = self.clients.iter_mut().rev().filter(|it| !it.is_pinned);
+        for (server, client) in (0..self.drivers.len()).zip(unpinned) {
+            (client.server, client.is_pinned) = (Some(server), true);
+        }
+    }
+}
+
+#[test]
+fn flapping_short_peaks_start_nothing_and_short_pauses_end_nothing() {
+    let mut world = World::busy(1, 4);
+    world.clients.iter_mut().for_each(|it| it.server = Some(0));
+    for _ in 0..5 {
+        world.work(0, 9 * MINUTE);
+        world.work(20, 1);
+    }
+    assert_eq!(
+        (world.launches(), world.count(Server::is_ready)),
+        (vec![], 1)
+    );
+}
+
+#[test]
+fn flapping_a_draining_server_is_taken_back_before_any_launch() {
+    let mut world = World::busy(2, 4);
+    world.pin_all_servers();
+    world.work(5, 12 * MINUTE);
+    assert_eq!(world.count(|it| it.is_draining), 1);
+    world.work(20, 10);
+    assert_eq!(
+        (world.launches(), world.count(Server::is_ready)),
+        (vec![], 2)
+    );
+}
+
+#[test]
+fn sessions_hop_not_when_they_are_the_only_user_of_a_server() {
+    let mut world = World::busy(2, 2);
+    world.work(0, 5);
+    (0..1_000).for_each(|_| world.submit(0, 5));
+    world.work(0, 5 * MINUTE);
+    assert_eq!(world.moves(), []);
+}
+
+#[test]
+fn herd_one_script_with_1000_statements_gets_one_server() {
+    let mut world = World::new(8, 1);
+    (0..1_000).for_each(|_| world.submit(0, 5));
+    world.work(0, 10 * MINUTE);
+    assert_eq!((world.launches(), world.waits.len()), (vec![0], 1_000));
+}
+
+#[test]
+fn herd_a_queue_that_grows_during_a_cold_start_gets_one_server() {
+    let mut world = World::new(8, 30);
+    (0..30).for_each(|client| world.submit(client, 1));
+    world.work(0, 5 * MINUTE);
+    assert_eq!((world.launches(), world.waits.len()), (vec![0], 30));
+}
+
+#[test]
+fn all_rush_to_the_new_server_two_at_a_time_until_its_slots_are_promised() {
+    let mut world = World::busy(1, 1);
+    world.work(40, 2 * MINUTE);
+    (0..40).for_each(|client| world.submit(client, HOUR));
+    world.work(0, MINUTE);
+    world.log.clear();
+    world.limits.max = 2;
+    world.work(0, 5 * MINUTE);
+    let moves = world.moves();
+    assert_eq!(moves.len(), 10);
+    assert!(moves.windows(3).all(|it| it[2] - it[0] >= 2), "{moves:?}");
+}
+
+#[test]
+fn a_cache_pins_a_server_so_the_others_end_first() {
+    for pinned in 0..3 {
+        let mut world = World::busy(3, 3);
+        let id = world.group.servers[pinned].id.clone();
+        (world.clients[79].server, world.clients[79].is_pinned) = (Some(pinned), true);
+        world.work(1, HOUR);
+        assert_eq!((world.drivers.len(), &world.group.servers[0].id), (1, &id));
+    }
+}
+
+#[test]
+fn a_cache_pins_a_server_beyond_its_age_while_other_sessions_move_away() {
+    let mut world = World::busy(1, 1);
+    (world.clients[0].is_pinned, world.max_age) = (true, HOUR);
+    world.work(2, HOUR);
+    assert_eq!(
+        [0, 1].map(|it| world.clients[it].server),
+        [Some(0), Some(1)]
+    );
+    world.clients[0].is_pinned = false;
+    world.work(2, MINUTE);
+    assert_eq!(world.count(|it| it.is_outdated), 0);
+}
+
+#[test]
+fn caches_pin_all_outdated_servers_but_other_sessions_still_get_one() {
+    for is_retired in [false, true] {
+        let mut world = World::busy(1, 1);
+        for _ in 0..2 {
+            world.pin_all_servers();
+            world.change_spark_settings();
+            world.work(1, 2 * MINUTE);
+        }
+        world.work(0, HOUR);
+        assert_eq!(world.count(|it| it.is_draining && it.is_outdated), 2);
+        world
+            .group
+            .servers
+            .iter_mut()
+            .for_each(|it| it.is_retired = is_retired);
+        world.submit(0, 1);
+        world.work(0, 10);
+        assert_eq!(world.clients[0].unfinished(), u32::from(is_retired));
+    }
+}
+
+#[test]
+fn nothing_ever_idles_but_open_sessions_keep_no_server() {
+    let mut world = World::busy(1, 4);
+    world.limits.spare = 1;
+    world.work(1, MINUTE);
+    // Statements that begin and end between two decisions do count.
+    for _ in 0..5 {
+        world.group.last_use += 1;
+        world.work(0, 9 * MINUTE);
+    }
+    assert_eq!(world.count(Server::is_ready), 2);
+    world.work(0, 3 * MINUTE);
+    assert!(world.drivers.is_empty());
+}
+
+#[test]
+fn cold_jvm_takes_work_only_as_the_first_server() {
+    let mut world = World::new(2, 20);
+    world.warm_up = 25;
+    let mut stages = [None; 2];
+    for _ in 0..5 * MINUTE {
+        world.work(20, 1);
+        for (server, first_used_in) in world.group.servers.iter().zip(&mut stages) {
+            *first_used_in = first_used_in.or(server.is_in_use.then_some(server.stage));
+        }
+    }
+    assert_eq!(stages, [Some(Stage::Warming), Some(Stage::Ready)]);
+}
+
+#[test]
+fn no_room_stops_further_launches_and_gives_up_after_5_minutes() {
+    let mut world = World::busy(1, 8);
+    world.room = 1;
+    world.work(20, MINUTE);
+    world.work(80, 5 * MINUTE);
+    let launches = world.launches();
+    let given_up_at = launches[0] + 5 * MINUTE;
+    assert_eq!(
+        world.times_of(|it| matches!(it, Decision::GiveUp(_))),
+        [given_up_at]
+    );
+    assert_eq!(launches[1..], [given_up_at + 10]);
+}
+
+#[test]
+fn no_room_lets_the_only_server_wait() {
+    let mut world = World::new(4, 1);
+    world.room = 0;
+    world.work(1, HOUR);
+    world.room = 1;
+    world.work(0, MINUTE);
+    assert_eq!((world.launches(), world.waits.len()), (vec![0], 1));
+}
+
+#[test]
+fn no_room_for_the_executor_of_one_of_two_new_servers_strands_no_statement() {
+    let mut world = World::new(2, 6);
+    (
+        world.limits.min,
+        world.room,
+        world.is_client_mode,
+        world.warm_up,
+    ) = (2, 1, true, 10);
+    world.work(6, 1);
+    world.work(0, 2 * MINUTE);
+    assert!(world.clients.iter().all(|it| it.unfinished() == 0));
+}
+
+#[test]
+fn no_room_in_another_group_ends_the_spare_server() {
+    let mut world = World::busy(1, 4);
+    world.limits.spare = 1;
+    world.work(5, 20 * MINUTE);
+    assert_eq!(world.drivers.len(), 2);
+    world.other_group_needs_room = true;
+    world.work(5, 10);
+    assert_eq!(world.drivers.len(), 1);
+}
+
+#[test]
+fn no_room_makes_a_replacement_drain_first() {
+    let mut world = World::busy(2, 2);
+    world.room = 2;
+    world.change_spark_settings();
+    for _ in 0..20 * MINUTE {
+        world.work(20, 1);
+        assert!(world.count(Server::is_ready) > 0);
+    }
+    assert_eq!(world.count(|it| it.is_ready() && !it.is_outdated), 2);
+}
+
+#[test]
+fn bad_settings_leave_the_old_servers_and_double_the_pause() {
+    let mut world = World::busy(2, 2);
+    world.starts_fail = true;
+    world.change_spark_settings();
+    world.work(20, 21 * MINUTE);
+    let pauses: Vec<_> = world
+        .launches()
+        .windows(2)
+        .map(|it| it[1] - it[0] - START)
+        .collect();
+    assert_eq!(pauses, [10, 20, 40, 80, 160, 300, 300]);
+    assert_eq!(world.count(Server::is_ready), 2);
+}
+
+#[test]
+fn leader_change_ends_nothing_for_the_idle_time() {
+    let mut world = World::busy(1, 4);
+    world.work(0, 9 * MINUTE);
+    world.change_leader(0);
+    world.work(0, 11 * MINUTE);
+    assert_eq!(
+        world.times_of(|it| matches!(it, Decision::Drain(..))),
+        [world.elected_at + 10 * MINUTE + 1]
+    );
+}
+
+#[test]
+fn silence_taken_for_death_counts_against_max_until_the_driver_is_gone() {
+    let mut world = World::busy(1, 1);
+    world.kill(0, MINUTE);
+    world.work(10, 2 * MINUTE);
+    assert_eq!(
+        (world.launches(), world.group.servers[0].stage),
+        (vec![], Stage::Ending)
+    );
+    world.work(10, 5);
+    assert_eq!(world.launches().len(), 1);
+}

@@ -1,0 +1,105 @@
+//! A day without faults: work for 8 servers from 9 to 10 and from 14 to 15, none from 20 to 7, and else for 2.
+//!
+//! That is 38 server hours of work. The group has the default settings, so a server has 10 slots. Statements take 5 to
+//! 60 s, evenly spread, and do not slow each other down. A start takes 40 s, and no statement runs before its end.
+
+use libra_scaling::Decision;
+use rand::rngs::SmallRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::world::{DAY, HOUR, START, World};
+
+const MEAN_DURATION: f64 = 32.5;
+
+/// There is one session for each slot of work.
+#[derive(Debug, Clone, Copy)]
+enum Arrivals {
+    /// A session sends its next statement when the last one has ended. So a wait takes work away.
+    OneAfterAnother,
+    /// Statements arrive at random times, however many wait.
+    Random,
+}
+
+struct Figures {
+    work_hours: f64,
+    server_hours: f64,
+    /// Share of the statements that have waited less than one start.
+    quick_percent: f64,
+    moves: usize,
+}
+
+/// Prints and returns the means of five days.
+fn measure(arrivals: Arrivals, min: u32, max: u32) -> Figures {
+    let days: Vec<_> = (1..=5).map(|seed| play(arrivals, min, max, seed)).collect();
+    let hours = |seconds: fn(&World) -> u64| {
+        days.iter().map(seconds).sum::<u64>() as f64 / HOUR as f64 / days.len() as f64
+    };
+    let decisions = |is_kind: fn(&Decision) -> bool| {
+        days.iter()
+            .flat_map(|it| &it.log)
+            .filter(|it| is_kind(&it.1))
+            .count()
+            / days.len()
+    };
+    let mut waits: Vec<u64> = days.iter().flat_map(|it| &it.waits).copied().collect();
+    waits.sort_unstable();
+    let figures = Figures {
+        work_hours: hours(|it| it.slot_seconds / u64::from(it.slots)),
+        server_hours: hours(|it| it.server_seconds),
+        quick_percent: 100.0 * waits.partition_point(|it| *it < START) as f64 / waits.len() as f64,
+        moves: decisions(|it| matches!(it, Decision::Move { .. })),
+    };
+    println!(
+        "{arrivals:?}, min {min}, max {max}: {:.1} server hours for {:.1} of work; {:.1} % of {} statements wait less \
+         than {START} s, 95 % at most {} s; {} launches, {} moves",
+        figures.server_hours,
+        figures.work_hours,
+        figures.quick_percent,
+        waits.len() / days.len(),
+        waits[waits.len() * 95 / 100],
+        decisions(|it| matches!(it, Decision::Launch(..))),
+        figures.moves
+    );
+    figures
+}
+
+fn play(arrivals: Arrivals, min: u32, max: u32, seed: u64) -> World {
+    let (mut world, mut rng) = (World::new(max, 80), SmallRng::seed_from_u64(seed));
+    world.limits.min = min;
+    while world.now < DAY {
+        let servers = match world.now / HOUR {
+            9 | 14 => 8,
+            7..20 => 2,
+            _ => 0,
+        };
+        for client in 0..servers * world.slots as usize {
+            let submits = match arrivals {
+                Arrivals::OneAfterAnother => world.clients[client].unfinished() == 0,
+                Arrivals::Random => rng.random_bool(1.0 / MEAN_DURATION),
+            };
+            if submits {
+                world.submit(client, rng.random_range(5..=60));
+            }
+        }
+        world.step();
+    }
+    assert!(world.clients.iter().all(|it| it.unfinished() == 0));
+    world
+}
+
+#[test]
+fn clients_that_wait_for_their_answers() {
+    let day = measure(Arrivals::OneAfterAnother, 0, 8);
+    assert!(day.work_hours >= 37.5 && day.server_hours <= 50.0 && day.quick_percent >= 95.0);
+    assert!(day.moves < 400, "sessions hop under a steady load");
+}
+
+/// With `max: 8` the peaks fill every slot, so the queue that grows during the starts stays for the whole hour. The
+/// limit on waits then needs a higher `max`.
+#[test]
+fn statements_that_arrive_at_random() {
+    measure(Arrivals::Random, 8, 8);
+    assert!(measure(Arrivals::Random, 0, 8).server_hours <= 70.0);
+    let day = measure(Arrivals::Random, 0, 10);
+    assert!(day.work_hours >= 37.5 && day.server_hours <= 70.0 && day.quick_percent >= 95.0);
+}
