@@ -4,7 +4,8 @@
   The form is Spark's, so the same file serves Spark's own FAIR scheduler; there minShare
   counts cores, here slots (coordinator/spark-plugin/README.md). Beyond Spark's form a pool may have
   <maxRunning>: the maximum number of its running statements in the whole cluster;
-  <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reserves.md).
+  <reservedSlots>, <reservedCores> and <preemptAfterSeconds> (deploy/docs/reserves.md);
+  <serverGroup>: `default`, or a group of spark.server-groups (deploy/docs/server-groups.md).
 
   The cluster keeps its pools: this file adds those that are missing, and a difference is one
   warning. PUT and DELETE /api/v1/pools/{name} change them while Libra runs.

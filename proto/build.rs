@@ -40,6 +40,7 @@ const AS_JSON: &[&str] = &[
     "EndpointChanged",
     "EndpointDiagnosis",
     "EndpointRemoved",
+    "FailedStarts",
     "FsyncDiagnosis",
     "GetSessionResponse",
     "Grant",
@@ -49,6 +50,7 @@ const AS_JSON: &[&str] = &[
     "ListEndpointsResponse",
     "ListGrantsResponse",
     "ListLocksResponse",
+    "ListServerGroupsResponse",
     "ListSessionsResponse",
     "ListSettingsResponse",
     "ListStatementsResponse",
@@ -65,7 +67,12 @@ const AS_JSON: &[&str] = &[
     "RebalanceSessionsResponse",
     "RestoreResponse",
     "Restored",
+    "Server",
+    "ServerGroup",
+    "ServerGroupChange",
     "ServerGroupChanged",
+    "ServerGroupSample",
+    "ServerGroupSettings",
     "Session",
     "SessionCreated",
     "SessionEnded",
@@ -112,6 +119,10 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Member.lag", r#"rename = "lagEntries""#),
     ("Node.lag", r#"rename = "lagEntries""#),
     ("RestoreResponse.info", r#"rename = "backup""#),
+    (
+        "Server.since_ms",
+        r#"rename = "since", serialize_with = "crate::json::time""#,
+    ),
     ("Setting.default_value", r#"rename = "default""#),
     (
         "Statement.owner_node",
@@ -253,6 +264,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.StatementRecord.reuse")
         .boxed(".libra.registry.v1.Submit.reuse")
         .boxed(".libra.registry.v1.Finish.reuse")
+        .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)

@@ -158,6 +158,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} does not reach {{ $labels.endpoint }}, others do"
+      - alert: LibraServerStartsFail
+        expr: max by (job, server_group) (libra_server_group_failed_starts) >= 3
+        labels: {severity: page}
+        annotations:
+          summary: "Spark servers of the server group {{ $labels.server_group }} fail to start"
+          description: "`libra admin doctor` shows why. Without any server, statements of the group fail."
       - alert: LibraSparkCallsFail
         expr: >-
           sum by (job, instance) (rate(libra_spark_calls_total{code=~"UNAVAILABLE|DEADLINE_EXCEEDED|INTERNAL"}[5m]))

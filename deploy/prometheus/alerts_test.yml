@@ -280,6 +280,19 @@ tests:
           - exp_labels: {job: "libra", instance: "a", endpoint: "sc://s:15002", severity: "ticket"}
             exp_annotations:
               summary: 'a does not reach sc://s:15002, others do'
+  - name: LibraServerStartsFail
+    interval: 15s
+    input_series:
+      - {series: 'libra_server_group_failed_starts{job="libra",instance="a",server_group="bi"}', values: '2x8 3x8'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: LibraServerStartsFail, exp_alerts: []}
+      - eval_time: 3m
+        alertname: LibraServerStartsFail
+        exp_alerts:
+          - exp_labels: {job: "libra", server_group: "bi", severity: "page"}
+            exp_annotations:
+              summary: 'Spark servers of the server group bi fail to start'
+              description: '`libra admin doctor` shows why. Without any server, statements of the group fail.'
   - name: LibraSparkCallsFail
     interval: 15s
     input_series:
@@ -394,6 +407,7 @@ tests:
       - {series: 'process_open_fds{job="libra",instance="a"}', values: '100x480'}
       - {series: 'process_max_fds{job="libra",instance="a"}', values: '1000x480'}
       - {series: 'libra_spark_endpoint_up{job="libra",instance="a",endpoint="sc://s:15002"}', values: '1x480'}
+      - {series: 'libra_server_group_failed_starts{job="libra",instance="a",server_group="bi"}', values: '0x480'}
       - {series: 'libra_spark_calls_total{job="libra",instance="a",call="ExecutePlan",code="OK"}', values: '0+9x480'}
       - {series: 'libra_statements_failed_total{job="libra",instance="a",error_class="LIBRA_OUTCOME_UNKNOWN"}', values: '0x480'}
       - {series: 'libra_statements_failed_total{job="libra",instance="a",error_class="LIBRA_RESULT_LOST"}', values: '0x480'}
@@ -424,6 +438,7 @@ tests:
       - {eval_time: 100m, alertname: LibraFileDescriptors, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraSparkUnreachable, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraSparkUnreachableFromNode, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraServerStartsFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraSparkCallsFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraOutcomesUnknown, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraSessionsReset, exp_alerts: []}

@@ -231,6 +231,17 @@ def pools(node, rest):
     node.refused("FAILED_PRECONDITION", "POOL_PROTECTED", "RemovePool", name="default")
 
 
+def server_groups(node):
+    [listed] = node.call("ListServerGroups").server_groups
+    assert listed.name == "default" and listed.servers and not listed.HasField("settings"), listed
+    assert "interactive" in node.call("GetServerGroup", name="default").server_group.pools
+    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetServerGroup", name="bi", settings={"max": 2})
+    assert refused.fields == ["spark.launch.master"], refused.fields
+    assert not node.call("ReplaceServers", name="default").changed
+    assert not node.call("RemoveServerGroup", name="default").changed
+    node.refused("NOT_FOUND", "SERVER_GROUP_NOT_FOUND", "RemoveServerGroup", name="bi")
+
+
 def endpoints(node):
     name = "sc://127.0.0.1:9"
     added = node.call("AddEndpoint", connection=f"{name}/;user_id=x", slots=2)
@@ -428,6 +439,7 @@ def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     other = sessions_and_statements(nodes[0], rest)
     moves(nodes[1], other)
     pools(nodes[2], rest)
+    server_groups(nodes[0])
     endpoints(nodes[1])
     tokens(nodes[2])
     grants(nodes[1])

@@ -17,6 +17,7 @@ mod profile;
 mod request;
 mod result;
 mod rights;
+mod server_group;
 mod session;
 mod setting;
 mod size;
@@ -41,6 +42,10 @@ pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{ChangePoolRequest, CreateSessionRequest, PutPoolRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use rights::{Grant, GrantList, Granted, RightRequest};
+pub use server_group::{
+    BlockedSession, FailedStarts, Replacement, Server, ServerGroup, ServerGroupChange,
+    ServerGroupList, ServerGroupSample, ServerGroupSettings,
+};
 pub use session::{
     ActiveStatement, Application, Move, MoveBlocker, Owner, Reset, Session, SessionList,
     StatementCounts,

@@ -45,6 +45,10 @@ pub struct Pool {
     /// How long the pool waits for cores before tasks of other pools are killed; missing if they never are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preempt_after_seconds: Option<f64>,
+    /// The server group in which the pool's statements run.
+    #[schema(example = "default")]
+    #[serde(default)]
+    pub server_group: String,
     /// The users who may use the pool. If no user and no group is listed, everybody may. Only administrators and
     /// viewers see the lists of users and groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -102,6 +106,7 @@ impl Pool {
             reserved_slots: record.reserved_slots,
             reserved_cores: record.reserved_cores,
             preempt_after_seconds: record.preempt_after_seconds(),
+            server_group: record.group().to_owned(),
             users: open_to.users,
             groups: open_to.groups,
             default_for_users: default_for.users,

@@ -158,6 +158,10 @@ pub struct PutPoolRequest {
     /// How long the pool waits for cores before tasks of other pools are killed; never by default.
     #[schema(minimum = 0, maximum = 1000000)]
     pub preempt_after_seconds: Option<f64>,
+    /// The server group in which the pool's statements run. If this field is missing, the pool keeps its group, and a new
+    /// pool gets `default`.
+    #[schema(example = "default", pattern = "^[a-z][a-z0-9-]{0,23}$")]
+    pub server_group: Option<String>,
     /// The users who may use the pool. If no user and no group is listed, everybody may. A missing list stays as it is.
     #[schema(
         example = json!(["alice"]),
@@ -235,6 +239,9 @@ pub struct ChangePoolRequest {
     #[schema(value_type = Option<f64>, minimum = 0, maximum = 1000000)]
     #[serde(deserialize_with = "number_or_null")]
     pub preempt_after_seconds: Option<Option<f64>>,
+    /// The server group in which the pool's statements run.
+    #[schema(example = "default", pattern = "^[a-z][a-z0-9-]{0,23}$")]
+    pub server_group: Option<String>,
     /// The users who may use the pool. If no user and no group is listed, everybody may.
     #[schema(
         example = json!(["alice"]),

@@ -28,7 +28,15 @@ pub struct Session {
     pub owner: Owner,
     /// A number that increases whenever the session moves to another node or is reopened.
     pub epoch: u64,
-    /// Address of the session's Spark Connect server; `application/…` if the session has its own Spark application.
+    /// The server group in which the session's statements run.
+    #[schema(example = "default")]
+    #[serde(default)]
+    pub server_group: String,
+    /// Whether the session has no server now. It keeps its state, and its next statement gets a server.
+    #[serde(default)]
+    pub parked: bool,
+    /// Address or id of the session's Spark Connect server; `application/…` if the session has its own Spark
+    /// application, `group/…` while it is parked.
     #[schema(example = "sc://127.0.0.1:15002")]
     pub endpoint: String,
     /// The id of the session in Spark.

@@ -129,7 +129,9 @@ pub struct WaitingFor {
     /// answer. `table`: the statement runs, and needs a table that other statements write. `spark-busy`: Spark still
     /// computes statements that have ended. `earlier-statement`: the statement belongs to a Livy session, whose
     /// statements run in order. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
-    /// query runs, and this one will get its result.
+    /// query runs, and this one will get its result. `server-starting`: a Spark server of its server group is starting.
+    /// `group-at-max`: its server group needs more servers than it may have. `no-room`: Spark's cluster has no room for
+    /// another server.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -145,6 +147,7 @@ pub struct WaitingFor {
     pub job_ids: Vec<String>,
     /// With `spark-unreachable`: why Libra cannot use a Spark server that accepts connections, and what helps. With
     /// `table`: which server or batch has the lock. With `core`: why preemption spares the tasks that hold the cores.
+    /// With `server-starting`, `group-at-max` and `no-room`: the server, the limit, or why the last start has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

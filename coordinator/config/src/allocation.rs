@@ -1,5 +1,5 @@
 //! Reads pools in the format of Spark's `fairscheduler.xml`, with Spark's defaults: schedulingMode FIFO,
-//! weight 1, minShare 0. In addition, a pool may have a limit, reserves and preemption, which Spark ignores.
+//! weight 1, minShare 0. In addition, a pool may have a limit, reserves, preemption and a server group, which Spark ignores.
 //!
 //! **Invariant:** if Spark would replace an invalid value with a default, Libra refuses the file instead, so that
 //! operators find mistakes at the start and not under load. Parts that Spark never reads only cause a warning.
@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use libra_proto::registry::{PoolRecord, SchedulingMode};
-use libra_proto::types::{PREEMPT_AFTER_ALLOWED, PoolName, default_reserve, preempt_after_ms};
+use libra_proto::types::{
+    PREEMPT_AFTER_ALLOWED, PoolName, ServerGroupName, default_reserve, preempt_after_ms,
+    stored_group,
+};
 use roxmltree::{Document, Node};
 
 use super::binder::shorten;
@@ -24,7 +27,7 @@ const MAX_POOLS: usize = 1_000;
 const MAX_NUMBER: u32 = 1_000_000;
 /// Maximum number of ignored parts that a warning lists.
 const MAX_NAMED: usize = 10;
-const POOL_ELEMENTS: [&str; 7] = [
+const POOL_ELEMENTS: [&str; 8] = [
     "schedulingMode",
     "weight",
     "minShare",
@@ -32,6 +35,7 @@ const POOL_ELEMENTS: [&str; 7] = [
     "reservedSlots",
     "reservedCores",
     "preemptAfterSeconds",
+    "serverGroup",
 ];
 /// Elements that only files of Hadoop YARN's fair scheduler have.
 const YARN_ELEMENTS: [&str; 7] = [
@@ -293,6 +297,9 @@ fn set(pool: &mut PoolRecord, name: &str, text: &str) -> Result<(), String> {
         "preemptAfterSeconds" => (text.parse().ok().and_then(preempt_after_ms))
             .map(|ms| pool.preempt_after_ms = Some(ms))
             .ok_or_else(|| PREEMPT_AFTER_ALLOWED.to_owned()),
+        "serverGroup" => (text.parse::<ServerGroupName>())
+            .map(|group| pool.server_group = stored_group(group.as_str()))
+            .map_err(|it| it.allowed.to_owned()),
         _ => number(1).map(|n| pool.max_running = n),
     };
     bound.map_err(|allowed| {

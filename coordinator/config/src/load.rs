@@ -290,6 +290,9 @@ fn read_pools(binder: &mut Binder, warnings: &mut Vec<String>) {
     match allocation::read_file(&file) {
         Ok(allocations) => {
             binder.config.pools = allocations.pools;
+            if let Some(unknown) = validate::groups_of_pools(&binder.config) {
+                binder.contradiction(&unknown.keys, &unknown.problem);
+            }
             let read = allocations.warnings.into_iter();
             warnings.extend(read.map(|warning| format!("{} {warning}", file.display())));
         }

@@ -16,8 +16,10 @@ const MAX_SLOTS: u32 = 100_000;
 const MAX_TIME: f64 = 100_000.0;
 /// Maximum size of a group's Spark settings. The record of each server has a copy.
 const MAX_CONF_BYTES: usize = 64 << 10;
-const MINUTE_MS: u64 = 60_000;
-const HOUR_MS: u64 = 3_600_000;
+/// The unit of `idle-minutes`.
+pub const MINUTE_MS: u64 = 60_000;
+/// The unit of `max-age-hours`.
+pub const HOUR_MS: u64 = 3_600_000;
 const KEYS: &str = "min, max, spare, idle-minutes, max-age-hours, slots, exclusive or config below the name of a group";
 
 /// A value with which a group cannot work.

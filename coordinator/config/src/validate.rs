@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::types::Address;
+use libra_proto::types::{Address, DEFAULT_GROUP};
 
 use super::parse::Allowed;
-use super::ports::{PORTS, Port};
+use super::ports::PORTS;
 use super::server_groups::{self, InvalidSetting};
 use super::settings::{Authentication, Config};
 
@@ -129,6 +129,28 @@ fn groups(config: &Config) -> Option<Contradiction> {
                 format!("{name}: {key} `{value}` is not allowed; allowed: {allowed}"),
             )
         })
+}
+
+/// A pool of the allocation file needs its server group at the first start of the cluster.
+pub(super) fn groups_of_pools(config: &Config) -> Option<Contradiction> {
+    let named = config.spark.server_groups.keys().map(String::as_str);
+    let groups: BTreeSet<&str> = named.chain([DEFAULT_GROUP]).collect();
+    let pool = config
+        .pools
+        .iter()
+        .find(|it| !groups.contains(it.group()))?;
+    contradiction(
+        &[
+            "spark.config.spark.scheduler.allocation.file",
+            "spark.server-groups",
+        ],
+        format!(
+            "pool `{}`: <serverGroup> `{}` is not allowed; allowed: {}",
+            pool.name,
+            pool.group(),
+            Vec::from_iter(groups).join(", ")
+        ),
+    )
 }
 
 fn raft_times(config: &Config) -> Option<Contradiction> {

@@ -84,6 +84,7 @@ pub use spark::endpoints::{Defect, Endpoints, PortState, endpoints_of_file};
 pub use spark::group_load::GroupLoad;
 pub use spark::names::NameQuery;
 pub use spark::placement::{launch_conf, settings_of_group};
+pub use spark::server_groups::{GroupOutcome, OtherSettings};
 pub use statements::CancelOutcome;
 pub use statements::canonical::body_hash;
 pub use statements::clients::{

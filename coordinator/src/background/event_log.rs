@@ -8,9 +8,10 @@
 use std::sync::Arc;
 
 use libra_proto::events::event::Kind;
-use libra_proto::events::{Event, NodeState, Position};
+use libra_proto::events::{Event, NodeState, Position, ServerGroupChanged};
 use libra_proto::registry::{NodeRecord, SchedulingMode, SessionRecord};
-use libra_proto::types::{JobId, NodeId};
+use libra_proto::secrets;
+use libra_proto::types::{JobId, NodeId, group_name};
 use libra_raft::{Events, Handle};
 use libra_service::BackgroundService;
 use prometheus::{IntCounterVec, Opts, Registry as Metrics};
@@ -294,6 +295,7 @@ impl EventLog {
                     reserved_slots = it.reserved_slots,
                     reserved_cores = it.reserved_cores,
                     preempt_after_ms = it.preempt_after_ms,
+                    server_group = group_name(&it.server_group),
                     paused,
                     term,
                     log_index,
@@ -312,6 +314,7 @@ impl EventLog {
                 let endpoint = &it.name;
                 tracing::info!(endpoint, term, log_index, "endpoint removed");
             }
+            Kind::ServerGroupChanged(it) => log_server_group(it, term, log_index),
             Kind::TokenCreated(it) => {
                 let (token_id, user, role, by) = (&it.id, &it.user, &it.role, &it.created_by);
                 tracing::info!(token_id, user, role, by, term, log_index, "token created");
@@ -331,6 +334,49 @@ impl EventLog {
             }
             _ => {}
         }
+    }
+}
+
+fn log_server_group(change: &ServerGroupChanged, term: u64, log_index: u64) {
+    let ServerGroupChanged {
+        name: server_group,
+        action,
+        server,
+        need,
+        servers,
+        ..
+    } = change;
+    let reason = &*secrets::redact(&change.reason);
+    if server.is_empty() {
+        tracing::info!(
+            server_group,
+            reason,
+            term,
+            log_index,
+            "server group {action}"
+        );
+    } else if matches!(action.as_str(), "failed" | "abandoned" | "lost") {
+        tracing::warn!(
+            server_group,
+            server,
+            reason,
+            need,
+            servers,
+            term,
+            log_index,
+            "server {action}"
+        );
+    } else {
+        tracing::info!(
+            server_group,
+            server,
+            reason,
+            need,
+            servers,
+            term,
+            log_index,
+            "server {action}"
+        );
     }
 }
 

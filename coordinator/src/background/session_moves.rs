@@ -16,11 +16,11 @@ use libra_actors::spark::{
     supports_operation_status,
 };
 use libra_proto::registry::{
-    Incarnation, NoteSessionState, ResetSession, SessionRecord, SessionState, StatementRecord,
-    command,
+    Incarnation, NoteSessionState, ResetSession, SessionRecord, SessionState, SessionStateChange,
+    StatementRecord, command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{JobId, parked_endpoint};
+use libra_proto::types::{CACHE_OBJECT, JobId, parked_endpoint};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, Endpoints, RaftRegistry, exit_on_panic, reasons_to_stay};
 use libra_storage::live::LiveStatuses;
@@ -29,6 +29,8 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often Spark is asked whether a session still has cached data.
+const CACHE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a server must refuse connections before its sessions continue elsewhere.
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
@@ -45,6 +47,12 @@ pub(crate) async fn run(
     live: LiveStatuses,
     options: ClientOptions,
 ) {
+    let caches = watch_caches(
+        registry.clone(),
+        service.options().endpoints.clone(),
+        options,
+    );
+    let _caches = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("session-caches", caches)));
     let mut servers = Servers {
         registry,
         endpoints: service.options().endpoints.clone(),
@@ -61,6 +69,49 @@ pub(crate) async fn run(
         clock.tick().await;
         servers.check().await;
     }
+}
+
+/// Records the end of the caches of this node's sessions. A cache can end without a statement of its session: another
+/// user clears it, or it stays behind in a move. Never returns.
+async fn watch_caches(registry: RaftRegistry, endpoints: Endpoints, options: ClientOptions) {
+    let mut clock = libra_actors::every(CACHE_INTERVAL);
+    loop {
+        clock.tick().await;
+        let mut sessions = registry.owned_sessions();
+        registry.view(|it| {
+            sessions.retain(|id| {
+                it.session_state(id)
+                    .is_some_and(|state| state.objects.iter().any(|it| it.kind == CACHE_OBJECT))
+            })
+        });
+        let (registry, endpoints) = (&registry, &endpoints);
+        join_all(sessions.into_iter().map(|id| async move {
+            let view = registry.session(&id)?;
+            let endpoint = endpoints.of_session(&view.session.endpoint).ok()??;
+            let spark = Client::new(&endpoint, options)
+                .ok()?
+                .session(view.session.incarnation.as_ref()?);
+            let change = spark.state_changes(view.state.as_deref()).await.ok()?;
+            Some(record_change(registry, &view, change).await)
+        }))
+        .await;
+    }
+}
+
+/// Returns whether the registry has the change now.
+async fn record_change(
+    registry: &RaftRegistry,
+    view: &SessionView,
+    change: SessionStateChange,
+) -> bool {
+    if change.last == view.state.as_ref().map_or(0, |state| state.last) {
+        return true;
+    }
+    let note = command::Kind::NoteSessionState(NoteSessionState {
+        session_id: view.session.session_id.clone(),
+        change: Some(change),
+    });
+    matches!(registry.propose(note).await, Proposed::Applied(_))
 }
 
 struct Servers {
@@ -399,15 +450,7 @@ impl Handover {
         let Ok(change) = changes else {
             return false;
         };
-        let known = view.state.as_ref().map_or(0, |state| state.last);
-        if change.last == known {
-            return true;
-        }
-        let note = command::Kind::NoteSessionState(NoteSessionState {
-            session_id: view.session.session_id.clone(),
-            change: Some(change),
-        });
-        matches!(self.registry.propose(note).await, Proposed::Applied(_))
+        record_change(&self.registry, view, change).await
     }
 }
 

@@ -9,6 +9,7 @@ mod cluster;
 mod gauges;
 mod process;
 mod raft;
+mod server_groups;
 mod spark;
 
 use std::sync::{Arc, OnceLock};
@@ -38,6 +39,9 @@ pub(crate) fn register(metrics: &Registry, sources: Sources) -> Result<(), prome
     metrics.register(Box::new(raft::RaftMetrics::new(handle.clone())?))?;
     let service = sources.service;
     let data_dir = service.options().config.node.data_dir.clone();
+    metrics.register(Box::new(server_groups::ServerGroupMetrics::new(
+        service.clone(),
+    )?))?;
     let cluster = cluster::ClusterMetrics::new(handle, service, sources.lease)?;
     metrics.register(Box::new(cluster))?;
     metrics.register(Box::new(process::ProcessMetrics::new(data_dir)?))?;

@@ -97,11 +97,17 @@ impl Collector for PoolGauges {
 }
 
 fn read(registry: &Registry) -> Vec<PoolValues> {
+    let groups = registry.server_group_names();
+    groups.flat_map(|it| read_group(registry, it)).collect()
+}
+
+/// A pool shares servers only with the pools of its server group.
+fn read_group(registry: &Registry, group: &str) -> Vec<PoolValues> {
     let settings = registry.settings().copied().unwrap_or_default();
-    let pools: Vec<&PoolRecord> = registry.pools().collect();
+    let pools: Vec<&PoolRecord> = registry.pools().filter(|it| it.group() == group).collect();
     let terms: Vec<PoolShare> = pools.iter().copied().map(PoolShare::from).collect();
     let shares = match SchedulingOrder::from(settings.scheduler_mode()) {
-        SchedulingOrder::Fair => shares(settings.slots, &terms)
+        SchedulingOrder::Fair => shares(registry.slots_of_group(group), &terms)
             .into_iter()
             .map(Some)
             .collect(),

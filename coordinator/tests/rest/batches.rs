@@ -571,3 +571,13 @@ async fn an_upload_is_refused_as_soon_as_it_exceeds_the_limit() {
     assert_eq!(put("a", 90).await.status, 200, "it replaces the first one");
     node.stop().await;
 }
+
+#[tokio::test]
+async fn filters_of_batches_take_only_names() {
+    let node = TestNode::shared().await;
+    for filter in ["pool=a/b", "user=a%20b"] {
+        let refused = node.client.get(&format!("/api/v1/batches?{filter}")).await;
+        refused.assert_problem(400, "invalid-request");
+    }
+    node.stop().await;
+}

@@ -13,14 +13,19 @@ use crate::rest::node::TestNode;
 
 const BROWSER: (&str, &str) = ("accept", "text/html,application/xhtml+xml,*/*;q=0.8");
 
-async fn page(client: &Client, path: &str) -> Answer {
+pub(crate) async fn page(client: &Client, path: &str) -> Answer {
     let answer = client.get_with(path, &[BROWSER]).await;
     assert_eq!(answer.status, 200, "{path}: {}", answer.text());
     assert_eq!(answer.header("content-type"), "text/html; charset=utf-8");
     answer
 }
 
-async fn send(client: &Client, path: &str, form: &str, headers: &[(&str, &str)]) -> Answer {
+pub(crate) async fn send(
+    client: &Client,
+    path: &str,
+    form: &str,
+    headers: &[(&str, &str)],
+) -> Answer {
     let form_type = ("content-type", "application/x-www-form-urlencoded");
     let own = [("sec-fetch-site", "same-origin")];
     let headers = if headers.is_empty() { &own } else { headers };
@@ -45,6 +50,8 @@ async fn all_pages_are_there_for_browsers_only() {
         "/sql",
         "/sql?job=job-1",
         "/pools",
+        "/servers",
+        "/servers?group=default",
         "/usage",
         "/usage?by=tag&since=2026-12-01&until=",
         "/settings",

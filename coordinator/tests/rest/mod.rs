@@ -27,6 +27,7 @@ mod profile;
 mod results;
 mod rights;
 mod secrets;
+mod server_groups;
 mod serving;
 mod settings;
 mod shared;

@@ -77,7 +77,17 @@ impl TestNode {
     }
 
     /// Starts a node with this configuration.
-    pub(crate) async fn start_as(mode: Mode, options: HttpOptions, mut config: Config) -> Self {
+    pub(crate) async fn start_as(mode: Mode, options: HttpOptions, config: Config) -> Self {
+        Self::start_at_level(mode, options, config, FEATURE_LEVEL).await
+    }
+
+    /// Starts a node whose cluster has this feature level, as during an upgrade.
+    pub(crate) async fn start_at_level(
+        mode: Mode,
+        options: HttpOptions,
+        mut config: Config,
+        level: u32,
+    ) -> Self {
         // The tests launch the drivers of batches.
         let master = config.batches.master.take();
         config.batches.master = master.or(Some("spark://127.0.0.1:1".to_owned()));
@@ -128,11 +138,11 @@ impl TestNode {
             results,
             _dir: dir,
         };
-        node.register(mode).await;
+        node.register(mode, level).await;
         node
     }
 
-    async fn register(&self, mode: Mode) {
+    async fn register(&self, mode: Mode, level: u32) {
         let node = NodeRecord {
             node_id: 1,
             http: "127.0.0.1:8080".to_owned(),
@@ -142,7 +152,6 @@ impl TestNode {
         };
         self.propose(Kind::RegisterNode(RegisterNode { node: Some(node) }))
             .await;
-        let level = FEATURE_LEVEL;
         self.propose(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }))
             .await;
         let put = PutSettings {

@@ -312,7 +312,7 @@ async fn pools_are_listed_set_and_deleted() {
     assert!(since.is_string(), "{since}");
     let default = json!({
         "name": "default", "weight": 1, "minShare": 2, "schedulingMode": "FAIR",
-        "reservedSlots": 0, "reservedCores": 0,
+        "reservedSlots": 0, "reservedCores": 0, "serverGroup": "default",
         "state": "active", "queued": 0, "running": 1, "runningSince": null
     });
     assert_eq!(pools["pools"][0], default);

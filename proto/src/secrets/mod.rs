@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::events::{BatchAccepted, Event, event};
+use crate::events::{BatchAccepted, Event, ServerGroupChanged, event};
 use crate::registry::{BatchProgram, QueryContext, StatementError, StatementRecord};
 
 pub use names::{add_pattern, check_pattern, is_secret};
@@ -69,19 +69,25 @@ pub fn redact_program(program: &BatchProgram) -> BatchProgram {
 
 /// Returns the event with the secrets in its texts replaced.
 pub fn redact_event(event: &Event) -> Cow<'_, Event> {
-    if let Some(event::Kind::BatchAccepted(batch)) = &event.kind
-        && let Some(file) = changed(&batch.file)
-    {
-        let batch = BatchAccepted {
-            file,
-            ..batch.clone()
-        };
-        return Cow::Owned(Event {
-            kind: Some(event::Kind::BatchAccepted(batch)),
+    let kind = match &event.kind {
+        Some(event::Kind::BatchAccepted(it)) => changed(&it.file)
+            .map(|file| event::Kind::BatchAccepted(BatchAccepted { file, ..it.clone() })),
+        // The reason of a failed start quotes Spark's log.
+        Some(event::Kind::ServerGroupChanged(it)) => changed(&it.reason).map(|reason| {
+            event::Kind::ServerGroupChanged(ServerGroupChanged {
+                reason,
+                ..it.clone()
+            })
+        }),
+        _ => None,
+    };
+    match kind {
+        None => Cow::Borrowed(event),
+        kind => Cow::Owned(Event {
+            kind,
             ..event.clone()
-        });
+        }),
     }
-    Cow::Borrowed(event)
 }
 
 /// Returns the statement with the secrets in its text, its description, its parameters and its error replaced.

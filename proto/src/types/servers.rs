@@ -162,6 +162,14 @@ impl From<ServerRecord> for EndpointRecord {
     }
 }
 
+impl crate::admin::ServerState {
+    /// The word for the state in the APIs, such as `warming`.
+    pub fn label(self) -> String {
+        let name = self.as_str_name().trim_start_matches("SERVER_STATE_");
+        name.to_ascii_lowercase()
+    }
+}
+
 impl ServerAction {
     /// The word for the action in the APIs, such as `started`.
     pub fn label(self) -> String {

@@ -118,7 +118,9 @@ impl Metastore {
         format!("thrift://127.0.0.1:{}", self.port)
     }
 
-    fn warehouse(&self) -> String {
+    /// The folder or URL of its tables.
+    #[must_use]
+    pub fn warehouse(&self) -> String {
         match self.warehouse.as_str() {
             "" => self.dir.path().join("warehouse").display().to_string(),
             url => url.to_owned(),

@@ -281,6 +281,12 @@ impl Standalone {
         settings
     }
 
+    /// The process group of the worker, its drivers and its executors.
+    #[must_use]
+    pub fn process_group(&self) -> Option<u32> {
+        self.worker.as_ref().map(GroupProcess::pid)
+    }
+
     /// Port of the server that starts the drivers of batches.
     #[must_use]
     pub fn submission_port(&self) -> u16 {

@@ -15,6 +15,7 @@ mod kill;
 mod lake;
 mod lost_servers;
 pub mod preemption;
+mod server_groups;
 mod steps;
 mod thrift;
 pub mod writes;
@@ -47,6 +48,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<lost_servers::LostServers>("lost-servers"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
+    entry::<server_groups::ServerGroups>("server-groups"),
     entry::<thrift::Thrift>("thrift"),
     entry::<writes::Writes>("writes"),
 ];

@@ -19,6 +19,7 @@ mod reserves;
 mod reuse;
 mod rights;
 mod runaways;
+mod server_groups;
 mod skeleton;
 mod spark_conformance;
 mod sql;

@@ -391,3 +391,55 @@ async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Res
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Result<()> {
+    let stub = |catalog: &str| {
+        StubSpark::start(Settings {
+            keeps_state: true,
+            catalog_id: catalog.to_owned(),
+            ..Settings::default()
+        })
+    };
+    let stubs = [
+        stub("sales").await?,
+        stub("tests").await?,
+        stub("").await?,
+        stub("sales").await?,
+    ];
+    let [full, different, private, equal] = stubs.each_ref().map(StubSpark::connection_string);
+    let coordinator = Libra::on(&full)
+        .set("libra.session.mode", "ISOLATED")
+        .set("libra.scheduler.slots", 1);
+    let coordinator = coordinator.start().await?;
+    let api = &coordinator.api;
+    let add = async |endpoint: &str| {
+        run_endpoints_command(&coordinator, &["add", endpoint])
+            .await?
+            .expect(0)?;
+        until_endpoint_state(api, endpoint, "UP").await
+    };
+    let view = Submit::sql("CREATE TEMP VIEW mine AS SELECT 7");
+    api.run("waiter", &view, TIME_LIMIT).await?;
+    api.submit("holder", &sql(LONG_RUNNING)).await?;
+    until_running(api, "holder", 1).await?;
+    let job = api
+        .submit("waiter", &Submit::sql("SELECT * FROM mine"))
+        .await?
+        .job_id;
+
+    add(&different).await?;
+    add(&private).await?;
+    // A move is due after one second.
+    let waited: Statement = api
+        .get(&format!("statements/{job}?wait=3"))
+        .await?
+        .json(&[200])?;
+    assert_eq!(waited.state, State::Queued);
+
+    add(&equal).await?;
+    assert_eq!(api.ended(&job, TIME_LIMIT).await?.state, State::Succeeded);
+    assert_eq!(api.session("waiter").await?.endpoint, equal);
+    assert_eq!(api.session("holder").await?.endpoint, full);
+    Ok(())
+}

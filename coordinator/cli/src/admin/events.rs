@@ -366,9 +366,13 @@ impl EventView {
                 self.pool = Some(it.name.clone());
                 let how = if it.made { "made" } else { "set" };
                 let paused = if it.paused { ", paused" } else { "" };
+                let group = match it.server_group.as_str() {
+                    "" => String::new(),
+                    group => format!(", server group {group}"),
+                };
                 let (weight, min_share) = (it.weight, it.min_share);
                 format!(
-                    "pool {} {how}: weight {weight}, minShare {min_share}{paused}",
+                    "pool {} {how}: weight {weight}, minShare {min_share}{group}{paused}",
                     it.name
                 )
             }
@@ -386,6 +390,13 @@ impl EventView {
                 format!("endpoint {} {how}{slots}{drained}", it.name)
             }
             Kind::EndpointRemoved(it) => format!("endpoint {} was removed", it.name),
+            Kind::ServerGroupChanged(it) => match it.server.as_str() {
+                "" => format!("server group {} was {}: {}", it.name, it.action, it.reason),
+                server => format!(
+                    "server group {} (need {}, servers {}): {} {server}: {}",
+                    it.name, it.need, it.servers, it.action, it.reason
+                ),
+            },
             Kind::TokenCreated(it) => format!(
                 "token {} was created for {} by {}",
                 it.id, it.user, it.created_by

@@ -28,6 +28,7 @@ mod locks;
 mod nodes;
 mod pools;
 mod rights;
+mod server_groups;
 mod sessions;
 mod settings;
 mod statements;
@@ -138,6 +139,9 @@ enum AdminCommand {
     /// The pools: list, set, remove, pause, resume.
     #[command(subcommand, arg_required_else_help = true)]
     Pools(pools::PoolsCommand),
+    /// The groups of Spark servers: list, show, set, replace, remove.
+    #[command(subcommand, arg_required_else_help = true)]
+    ServerGroups(server_groups::ServerGroupsCommand),
     /// The Spark Connect endpoints: list, promises, add, set, drain, undrain, remove.
     #[command(subcommand, arg_required_else_help = true)]
     Endpoints(endpoints::EndpointsCommand),
@@ -174,8 +178,8 @@ enum AdminCommand {
     /// Checks every node of a running cluster, and explains each problem and what to do about it.
     ///
     /// It checks nodes, quorum, leader, replication lag, leases, disk space and sync times, clocks,
-    /// versions, Spark endpoints, the plug-in, the promises and locks of tables, differing settings, and
-    /// limits that are nearly reached.
+    /// versions, Spark endpoints, server groups, the plug-in, the promises and locks of tables, differing
+    /// settings, and limits that are nearly reached.
     ///
     /// Exit codes: 0 no problems, 1 problems found, 2 the check failed.
     Doctor(DoctorArguments),
@@ -225,6 +229,9 @@ async fn dispatch(
         AdminCommand::Sessions(command) => sessions::sessions(client, sink, command).await,
         AdminCommand::Statements(command) => statements::statements(client, sink, command).await,
         AdminCommand::Pools(command) => pools::pools(client, sink, command).await,
+        AdminCommand::ServerGroups(command) => {
+            server_groups::server_groups(client, sink, command).await
+        }
         AdminCommand::Endpoints(command) => endpoints::endpoints(client, sink, command).await,
         AdminCommand::Locks(command) => locks::locks(client, sink, command).await,
         AdminCommand::Settings(command) => settings::settings(client, sink, command).await,

@@ -52,6 +52,9 @@ pub(super) enum PoolsCommand {
         /// How long the pool waits for cores before tasks of other pools are killed, or `never`.
         #[arg(long, value_name = "SECONDS", value_parser = seconds_or_never)]
         preempt_after_seconds: Option<f64>,
+        /// The server group in which the pool's statements run [new pools: default].
+        #[arg(long, value_name = "SERVER_GROUP")]
+        server_group: Option<String>,
         /// The users who may use the pool, separated by commas. Without users and groups: everybody.
         #[arg(long, value_name = "USERS", value_delimiter = ',')]
         users: Option<Vec<String>>,
@@ -111,6 +114,7 @@ pub(super) async fn pools(
             reserved_slots,
             reserved_cores,
             preempt_after_seconds,
+            server_group,
             users,
             groups,
             default_for_users,
@@ -127,6 +131,7 @@ pub(super) async fn pools(
                 reserved_slots,
                 reserved_cores,
                 preempt_after_seconds,
+                server_group,
                 users: users.map(names),
                 groups: groups.map(names),
                 default_for_users: default_for_users.map(names),
@@ -255,6 +260,7 @@ fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
         ("MINSHARE", Cell::number(pool.min_share)),
         ("MAX", Cell::number(or_empty(limit))),
         ("ORDER", Cell::text(json_name(pool.scheduling_mode()))),
+        ("SERVERGROUP", Cell::text(&pool.server_group).optional()),
         ("MAXTIME", Cell::number(or_empty(seconds)).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),

@@ -264,6 +264,11 @@ impl Printable for RebalanceSessionsResponse {
 impl Printable for ListSessionsResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let row = |session: &Session| {
+            let endpoint = if session.parked {
+                "parked"
+            } else {
+                &session.endpoint
+            };
             let active = age(session.last_activity_ms, now);
             vec![
                 ("SESSION", Cell::key(&session.session_id)),
@@ -275,7 +280,8 @@ impl Printable for ListSessionsResponse {
                 ("TOTAL", Cell::number(session.total).optional()),
                 ("ACTIVE AGO", Cell::number(active)),
                 ("USER", Cell::text(&session.user).optional()),
-                ("ENDPOINT", Cell::text(&session.endpoint).optional()),
+                ("SERVERGROUP", Cell::text(&session.server_group).optional()),
+                ("ENDPOINT", Cell::text(endpoint).optional()),
             ]
         };
         let page = Page::default().grid("no sessions", self.sessions.iter().map(row));

@@ -114,10 +114,10 @@ fn words(camel_case: &str) -> String {
 pub(crate) fn state(state: impl Serialize) -> Cell {
     let state = json_name(state);
     let tone = match state.as_str() {
-        "up" | "busy" | "running" | "yes" => Tone::Good,
+        "up" | "busy" | "running" | "ready" | "yes" => Tone::Good,
         "down" | "failed" | "no" | "unreachable" => Tone::Bad,
-        "suspect" | "draining" | "unregistered" | "starting" | "closing" | "paused"
-        | "cancelling" | "reconnecting" => Tone::Warn,
+        "suspect" | "draining" | "unregistered" | "starting" | "closing" | "paused" | "warming"
+        | "ending" | "cancelling" | "reconnecting" => Tone::Warn,
         _ => Tone::Plain,
     };
     Cell::key(state).toned(tone)

@@ -492,6 +492,18 @@ fn a_bad_allocation_file_is_refused_with_its_line() {
 }
 
 #[test]
+fn a_pool_of_an_unknown_server_group_is_refused() {
+    let folder = TempDir::new().unwrap();
+    let yaml = "spark.config.spark.scheduler.allocation.file: f.xml";
+    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
+    let xml = "<allocations><pool name='a'><serverGroup>bi</serverGroup></pool></allocations>";
+    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
+    let message = load_from(&folder, &[], &[]).map(|_| ()).unwrap_err();
+    let expected = "pool `a`: <serverGroup> `bi` is not allowed; allowed: default";
+    assert!(message.contains(expected), "{message}");
+}
+
+#[test]
 fn mistakes_of_both_files_are_one_message() {
     let folder = TempDir::new().unwrap();
     let yaml = "libra.session.mode: BOTH\nspark.config.spark.scheduler.allocation.file: f.xml";

@@ -119,6 +119,11 @@ calls! {
         here changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse;
         here changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
         here changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
+        here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse;
+        here reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse;
+        here changes Admin set_server_group(SetServerGroupRequest) -> SetServerGroupResponse;
+        here changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse;
+        here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse;
         here reads Observer list_endpoints(ListEndpointsRequest) -> ListEndpointsResponse;
         here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
         here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;

@@ -13,6 +13,7 @@ mod forward;
 mod health;
 mod requests;
 mod responses;
+mod server_groups;
 
 pub use call::HOPS;
 pub use health::{report_not_ready, serve_health};

@@ -34,7 +34,7 @@ fn invalid(field: &str, value: impl ToString, allowed: impl Into<Allowed>) -> Fa
     ServiceError::invalid(field, value.to_string(), allowed).into()
 }
 
-fn id<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Failure> {
+pub(super) fn id<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Failure> {
     let id = text.parse();
     id.map_err(|error: InvalidId| invalid(field, text, error.allowed))
 }
@@ -369,6 +369,7 @@ impl AdminService {
             preempt_after_seconds: request
                 .preempt_after_seconds
                 .map(|it| (it != f64::INFINITY).then_some(it)),
+            server_group: request.server_group,
             users: names(request.users),
             groups: names(request.groups),
             default_for_users: names(request.default_for_users),

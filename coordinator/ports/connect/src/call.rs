@@ -14,15 +14,15 @@ use libra_actors::spark::{ClientOptions, POOL_HEADER, SparkErrorKind, USER_HEADE
 use libra_front::tls::Peer;
 use libra_front::{Access, Failure, Front, POOL, SESSION, claimed_user, parse_header, until_sent};
 use libra_proto::registry::StatementAccess;
-use libra_proto::spark::interrupt_request::Interrupt;
+
 use libra_proto::spark::{
-    CloneSessionRequest, CloneSessionResponse, GetStatusRequest, InterruptRequest,
-    InterruptResponse, ReattachExecuteRequest, ReleaseSessionResponse,
+    CloneSessionRequest, CloneSessionResponse, GetStatusRequest, InterruptResponse,
+    ReattachExecuteRequest,
 };
 use libra_proto::types::JobId;
 use libra_service::{
-    Caller, Credentials, ErrorCode, InterruptTarget, Limit, NewClientSession, PoolName, Service,
-    ServiceError, client_session_id,
+    Caller, Credentials, ErrorCode, Limit, NewClientSession, PoolName, Service, ServiceError,
+    client_session_id,
 };
 use libra_storage::live::LiveStatuses;
 use prost::Message as _;
@@ -32,8 +32,10 @@ use tonic::body::Body;
 
 use super::frames::Messages;
 use super::operations::{OperationStream, Operations, is_reattachable};
+use super::parked;
 use super::reads::copied_to;
 use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, message, replace_user};
+use super::status::{malformed, session_moves};
 use super::upstreams::{Upstream, Upstreams};
 use super::watched::reattach_response;
 use super::wire::put_bytes;
@@ -152,8 +154,13 @@ impl Connect {
         let is_open = caller.identity().is_none();
         let claimed = is_open.then(|| claimed_user(&ids.user_id));
         let caller = caller.on_behalf_of(claimed)?;
-        if method == Method::ReleaseSession && !self.upstreams.is_session_live(&caller, &ids) {
-            return Ok(one_message(released(ids.session_id, String::new())));
+        if method == Method::ReleaseSession {
+            return Ok(one_message(
+                parked::release_session(&self.service, &caller, &ids).await?,
+            ));
+        }
+        if let Some(answer) = parked::answer(&self.service, &caller, method, &ids, &first).await? {
+            return Ok(one_message(answer));
         }
         let new = NewClientSession {
             spark_session_id: ids.session_id.clone(),
@@ -165,6 +172,7 @@ impl Connect {
         let (query, stream) = self
             .query_before_rows(method, &caller, &ids, &first)
             .unzip();
+        let stream = stream.or_else(|| self.stream_while_parked(&caller, &ids));
         let response = async {
             let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
             let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
@@ -217,6 +225,20 @@ impl Connect {
         Some((query, self.operations.open_stream(&record, upstream, None)))
     }
 
+    /// Opens a stream if the call is about an operation that waits for a server. Without it, the operation would count as
+    /// abandoned during a long start.
+    fn stream_while_parked(&self, caller: &Caller, ids: &RequestIds) -> Option<OperationStream> {
+        let session = client_session_id(caller.user(), &ids.session_id)
+            .filter(|it| self.service.is_parked(it))?;
+        let record = self
+            .service
+            .client_operation(&session, ids.operation_id.as_deref()?)?;
+        let waits = is_reattachable(&record)
+            && record.left_behind_in.is_none()
+            && caller.may_continue(Some(&record));
+        waits.then(|| self.operations.reopen_stream(&record))?
+    }
+
     /// Like [`Connect::dispatch`], but if the Spark server is lost, retries until the session is on another server.
     async fn dispatch_until_moved(
         &self,
@@ -245,11 +267,19 @@ impl Connect {
                 }
                 if Instant::now() > until {
                     // After Spark's own error, a client would never use its session again.
-                    return Err(
-                        Status::unavailable("the session moves to another Spark server").into(),
-                    );
+                    return Err(session_moves().into());
                 }
                 sleep(MOVE_PAUSE).await;
+                let answer = parked::answer(
+                    &self.service,
+                    &call.caller,
+                    call.method,
+                    &call.ids,
+                    &message,
+                );
+                if let Some(answer) = answer.await? {
+                    return Ok(one_message(answer));
+                }
                 let (ids, new) = (&call.ids, NewClientSession::default());
                 let upstream = self.upstreams.find(&call.caller, call.method, ids, new);
                 call.upstream = upstream.await?;
@@ -299,14 +329,7 @@ impl Connect {
             Method::Interrupt => self.interrupt(call, message).await,
             Method::CloneSession => self.clone_session(call, &message).await,
             Method::ReleaseSession => {
-                let session = &call.upstream.id;
-                self.service
-                    .close_client_session(&call.caller, session)
-                    .await?;
-                // The request is not forwarded to Spark: the node that owns the session stops the running operations,
-                // and then releases the session in Spark.
-                let server_side = call.upstream.public_server_session_id.clone();
-                Ok(one_message(released(call.ids.session_id, server_side)))
+                Err(Status::internal("a session is released without Spark").into())
             }
             Method::AnalyzePlan => self.analyze(call, message).await,
             Method::Config => self.configure(&call, &message).await,
@@ -437,12 +460,7 @@ impl Connect {
     /// Cancels the operations that the client selects, here and in Spark. Spark does not know the queued operations,
     /// and may already have stopped the running ones. So Libra adds the ids that are missing in Spark's response.
     async fn interrupt(&self, call: Call, request: Bytes) -> Result<http::Response<Body>, Failure> {
-        let decoded = InterruptRequest::decode(request.clone()).map_err(|_| malformed(()))?;
-        let which = match decoded.interrupt {
-            Some(Interrupt::OperationTag(tag)) => InterruptTarget::Tag(tag),
-            Some(Interrupt::OperationId(id)) => InterruptTarget::Operation(id),
-            None => InterruptTarget::All,
-        };
+        let which = parked::interrupt_target(&request)?;
         let interrupted =
             self.service
                 .interrupt_operations(&call.caller, &call.upstream.id, &which);
@@ -633,18 +651,6 @@ fn repeatable(mut failure: Failure) -> Failure {
         error.outcome_unknown = false;
     }
     failure
-}
-
-pub(super) fn malformed<E>(_: E) -> Status {
-    Status::invalid_argument("the request is no message of Spark Connect")
-}
-
-fn released(session_id: String, server_side_session_id: String) -> Vec<u8> {
-    let response = ReleaseSessionResponse {
-        session_id,
-        server_side_session_id,
-    };
-    response.encode_to_vec()
 }
 
 /// A response with a single message.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use http_body_util::BodyExt as _;
 use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
 use libra_front::{Failure, POOL, parse_header, statement_tags};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
@@ -16,16 +17,16 @@ use libra_proto::types::{ErrorClass, JobId, PoolName, cannot_set, job_property_s
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, Service, ServiceError};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
-use tonic::Status;
 use tonic::body::Body;
+use tonic::{Code, Status};
 
-use super::call::{Call, Connect, malformed, one_message};
+use super::call::{Call, Connect, one_message};
 use super::operations::{
     OperationId, OperationStream, SentBeforeCommit, has_succeeded, is_reattachable, note_changes,
     starts_stream,
 };
 use super::plan::{Execution, Kind};
-use super::status;
+use super::status::{self, malformed};
 use super::upstreams::Upstream;
 use super::watched::{
     EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, read_to_end, reattach_response,
@@ -71,10 +72,11 @@ impl Connect {
             return Err(status::ended(&refused).into());
         }
         match kind {
-            Kind::Waiting | Kind::Housekeeping => self.send(&call, plan, None).await,
+            Kind::Waiting => self.send(&call, plan, None).await,
+            Kind::Housekeeping | Kind::Cleanup => self.send_unrecorded(&call, plan).await,
             Kind::Analysis => {
                 let _turn = call.upstream.analyses.acquire().await;
-                let response = self.send(&call, plan, None).await?;
+                let response = self.send_unrecorded(&call, plan).await?;
                 let analysis = Analysis {
                     service: self.service.clone(),
                     caller: call.caller,
@@ -111,6 +113,34 @@ impl Connect {
                 }
             }
         }
+    }
+
+    /// Sends a short call that is no statement, and waits for its whole response. A move does not wait for such a call,
+    /// and Spark cancels it with the old Spark session. Then this fails, so that the call is repeated on the next server.
+    pub(super) async fn send_unrecorded(
+        &self,
+        call: &Call,
+        plan: Vec<Bytes>,
+    ) -> Result<http::Response<Body>, Failure> {
+        let (parts, mut body) = self.send(call, plan, None).await?.into_parts();
+        let mut end = Status::from_header_map(&parts.headers);
+        let upstream = &call.upstream;
+        if end.is_none() && upstream.keeps_state {
+            let whole = body.collect().await?;
+            end = whole.trailers().and_then(Status::from_header_map);
+            body = Body::new(whole);
+        }
+        if upstream.keeps_state && end.is_none_or(|it| it.code() != Code::Ok) {
+            // Another node may have moved the session. Without a leader, this node uses what it knows.
+            let _ = self.service.read_index(&call.caller).await;
+            if !self
+                .service
+                .is_client_session(&upstream.id, &upstream.incarnation)
+            {
+                return Err(status::session_moves().into());
+            }
+        }
+        Ok(http::Response::from_parts(parts, body))
     }
 
     /// Fails if the operation is new and its Spark server is gone. The call then waits for the next server. If the
@@ -220,7 +250,9 @@ impl Connect {
                 return self.replay(&call, &record, plan).await;
             }
         };
-        if record.state() != StatementState::Running {
+        if record.state() != StatementState::Running
+            || (call.upstream.keeps_state && !call.upstream.has_run(&record))
+        {
             return self.run(call, &record, stream).await;
         }
         self.operations.take_plan(JobId(record.job));

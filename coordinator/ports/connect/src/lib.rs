@@ -7,7 +7,7 @@
 //! - `frames`, `wire`, `request`, `plan`, `reads`: decode requests. `status`: errors in Spark's format.
 //! - `upstreams`: connections to the Spark servers. `operations`: the operations whose clients are connected here.
 //! - `execute`: operations. `recorded`: other calls that may write. `call`: all remaining calls.
-//! - `watched`: reads events of an operation from its response stream.
+//! - `watched`: reads events of an operation from its response stream. `parked`: calls that need no Spark server.
 //!
 //! **Invariant:** Spark gets each request in the name of the verified user. A request that may write is sent only
 //! while the registry lists its statement as running.
@@ -17,6 +17,7 @@ mod execute;
 mod frames;
 mod moved;
 mod operations;
+mod parked;
 mod plan;
 mod plan_names;
 mod queries;

@@ -72,6 +72,8 @@ struct ConnectedOperation {
     plan: Option<Plan>,
     /// The Spark session whose ids are in `plan`.
     plan_session_id: String,
+    /// The upstream of the last stream.
+    upstream: Option<Arc<Upstream>>,
 }
 
 /// An ExecutePlan request, in parts.
@@ -124,6 +126,7 @@ impl Operations {
         let operation = all.entry(job).or_default();
         operation.streams += 1;
         operation.generation += 1;
+        operation.upstream = Some(Arc::clone(&upstream));
         if plan.is_some() {
             operation.plan = plan;
             operation
@@ -136,6 +139,18 @@ impl Operations {
             upstream,
             has_ended: false,
         }
+    }
+
+    /// Registers another stream for an operation whose client was connected here a moment ago.
+    pub(super) fn reopen_stream(&self, record: &Arc<StatementRecord>) -> Option<OperationStream> {
+        let upstream = self
+            .0
+            .connected
+            .lock()
+            .get(&JobId(record.job))?
+            .upstream
+            .clone()?;
+        Some(self.open_stream(record, upstream, None))
     }
 
     /// Corrects the registry's record of the clients that are connected to this node. Never returns.
@@ -309,6 +324,8 @@ impl OperationStream {
         let is_cancelled = state == StatementState::Cancelled;
         let forwarded = record.forwarded.as_ref();
         let only_reads = forwarded.is_some_and(|forwarded| forwarded.only_reads);
+        // Such an operation can be left behind, and then its server may end together with it.
+        let has_no_changes = forwarded.is_some_and(|it| it.leaves_session_unchanged);
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
             let changes = if may_change_session {
@@ -321,7 +338,7 @@ impl OperationStream {
             };
             let changes = match changes {
                 Ok(changes) => changes,
-                Err(_) if state != StatementState::Succeeded => None,
+                Err(_) if has_no_changes || state != StatementState::Succeeded => None,
                 Err(lost) => {
                     let error = unknown_changes(&lost.to_string());
                     let (state, told) = (StatementState::Failed, status::of_spark(&error));

@@ -78,8 +78,10 @@ pub(crate) enum Kind {
     Analysis,
     /// Waits for a streaming query, reads its status or stops it. Only the start of the query needs a slot.
     Waiting,
-    /// Calls that client libraries send without the user's request, for example to free memory.
+    /// Calls that client libraries send without the user's request, to learn something about the server.
     Housekeeping,
+    /// Calls with which client libraries free memory on the server. PySpark sends one at each exit.
+    Cleanup,
     /// Describes executors of another size, which Spark then starts for the session.
     ResourceProfile,
     /// Anything else. Needs a slot.
@@ -274,12 +276,11 @@ fn kind(command: u32, body: &[u8]) -> Kind {
         (STREAMING_QUERY | STREAMING_QUERIES | STREAMING_LISTENERS, _) => Kind::Waiting,
         // get_query_function_execution_signal_stream of a pipeline.
         (19, Some(7)) => Kind::Waiting,
-        // GetResourcesCommand and RemoveCachedRemoteRelationCommand.
-        (8 | 15, _) => Kind::Housekeeping,
+        // GetResourcesCommand, and get_cache_info of ML models.
+        (8, _) | (17, Some(8)) => Kind::Housekeeping,
         (13, _) => Kind::ResourceProfile,
-        // delete, clean_cache and get_cache_info: client libraries send these by themselves, to release unused ML
-        // models.
-        (17, Some(3 | 7 | 8)) => Kind::Housekeeping,
+        // RemoveCachedRemoteRelationCommand, and delete and clean_cache of ML models.
+        (15, _) | (17, Some(3 | 7)) => Kind::Cleanup,
         _ => Kind::Work,
     }
 }

@@ -123,9 +123,9 @@ fn commands_that_compute_nothing_are_no_work() {
         (&[19, 5], Kind::Work),
         (&[8], Kind::Housekeeping),
         (&[13], Kind::ResourceProfile),
-        (&[15], Kind::Housekeeping),
-        (&[17, 3], Kind::Housekeeping),
-        (&[17, 7], Kind::Housekeeping),
+        (&[15], Kind::Cleanup),
+        (&[17, 3], Kind::Cleanup),
+        (&[17, 7], Kind::Cleanup),
         (&[17, 8], Kind::Housekeeping),
         (&[17, 1], Kind::Work),
     ];

@@ -13,14 +13,17 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use uuid::Uuid;
 
-use super::call::{Call, Connect, malformed};
+use super::call::{Call, Connect};
 use super::frames::Messages;
 use super::plan::Execution;
 use super::reads::{analysis_only_reads, copied_to};
-use super::status;
+use super::status::{self, malformed};
+use super::wire::only_bytes;
 
 /// Longer plans are decoded on a blocking thread.
 const MAX_INLINE_BYTES: usize = 1 << 20;
+/// The fields `persist` and `unpersist` of an AnalyzePlan request.
+const CACHE_FIELDS: [u32; 2] = [14, 15];
 
 impl Connect {
     /// Forwards a plan for analysis. The call becomes a statement only if the analysis may write, or if it fails after
@@ -37,7 +40,15 @@ impl Connect {
                 // node may not know these grants yet.
                 self.service.read_index(&call.caller).await?;
             }
-            let response = self.forward(&call, &message).await?;
+            let response = self
+                .send_unrecorded(&call, call.with_spark_user(&message, None)?)
+                .await?;
+            if CACHE_FIELDS
+                .iter()
+                .any(|it| only_bytes(&message, *it).is_some())
+            {
+                self.note_state(&call).await?;
+            }
             let status = Status::from_header_map(response.headers());
             let has_failed = status.is_some_and(|status| status.code() != Code::Ok);
             if !has_failed || !self.has_unreported_loss(&call) {

@@ -12,6 +12,16 @@ const SPARK: &str = "org.apache.spark";
 /// The exception class that clients expect if their session or operation does not exist or has ended.
 const SQL_EXCEPTION: &str = "org.apache.spark.SparkSQLException";
 
+/// Error: the request cannot be decoded.
+pub(super) fn malformed<E>(_: E) -> Status {
+    Status::invalid_argument("the request is no message of Spark Connect")
+}
+
+/// Error: the session has left the server of this call. Clients repeat the call.
+pub(super) fn session_moves() -> Status {
+    Status::unavailable("the session moves to another Spark server")
+}
+
 /// Error: no node has the plan of this operation. The client then sends the request again.
 pub(super) fn operation_not_found(operation_id: &str) -> Status {
     invalid_handle(operation_id, "OPERATION_NOT_FOUND", "Operation not found.")

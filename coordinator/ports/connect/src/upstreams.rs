@@ -105,13 +105,6 @@ impl Upstreams {
         }
     }
 
-    /// Whether the session is in the registry and not closed.
-    pub(super) fn is_session_live(&self, caller: &Caller, ids: &RequestIds) -> bool {
-        let id = client_session_id(caller.user(), &ids.session_id);
-        let record = id.and_then(|id| self.service.client_session(&id));
-        record.is_some_and(|record| record.state().is_live())
-    }
-
     /// The upstream for a call. The first call of a session opens the session.
     pub(super) async fn find(
         &self,
@@ -167,7 +160,9 @@ impl Upstreams {
             .client_operation(id, ids.operation_id.as_deref()?)?;
         let incarnation = statement.left_behind_in.as_deref()?;
         // The server may be stopped once the operation has ended, and clients repeat a release that fails.
-        if method == Method::ReleaseExecute && statement.state().has_ended() {
+        let endpoints = &self.service.options().endpoints;
+        let has_server = matches!(endpoints.of_session(&statement.endpoint), Ok(Some(_)));
+        if (method == Method::ReleaseExecute || !has_server) && statement.state().has_ended() {
             return None;
         }
         Some(SessionRecord {
@@ -184,7 +179,14 @@ impl Upstreams {
         record: &SessionRecord,
         public_id: &str,
     ) -> Result<Arc<Upstream>, Failure> {
-        let changed = || status::session_changed(&record.spark_session_id);
+        // After Spark's own error, a client would never use its session again.
+        let changed = || {
+            if record.keeps_state {
+                status::session_moves()
+            } else {
+                status::session_changed(&record.spark_session_id)
+            }
+        };
         let incarnation = record.incarnation.clone().ok_or_else(changed)?;
         let endpoints = &self.service.options().endpoints;
         let endpoint = endpoints.of_session(&record.endpoint);

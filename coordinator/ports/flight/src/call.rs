@@ -7,7 +7,7 @@ use libra_front::{
     Access, Front, POOL, SESSION, USER, claimed_user, name_and_password, parse_header,
     statement_tags, wants_reuse,
 };
-use libra_proto::registry::SessionState;
+use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::SessionId;
 use libra_service::{
@@ -167,7 +167,12 @@ impl Flight {
     pub(super) async fn session(&self, call: &Call) -> Result<SessionId, ServiceError> {
         let id = call.session_id()?;
         let known = self.service.client_session(&id);
-        if known.is_none_or(|known| known.state() != SessionState::Open) {
+        // While a session is parked or moves, its statements queue.
+        let takes_statements = |it: SessionRecord| match it.state() {
+            SessionState::Starting => it.is_parked() || it.keeps_state,
+            state => state == SessionState::Open,
+        };
+        if !known.is_some_and(takes_statements) {
             let new = NewClientSession {
                 spark_session_id: Uuid::new_v4().to_string(),
                 host: call.host.clone(),

@@ -313,18 +313,12 @@ pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
     let session = Session::of(call).await?;
     let value = match call.request.field(2).number().unwrap_or_default() {
         13 | 17 => Fields::new().bytes(1, "Spark SQL"),
-        18 => {
-            let moves = || {
-                ServiceError::new(
-                    ErrorCode::SessionStarting,
-                    "the session moves to another Spark server",
-                )
-            };
-            Fields::new().bytes(
-                1,
-                session.record.incarnation.ok_or_else(moves)?.spark_version,
-            )
-        }
+        18 => Fields::new().bytes(
+            1,
+            call.service
+                .spark_version(&session.caller, &session.id)
+                .await?,
+        ),
         // The longest names of columns, schemas and tables.
         30 | 32 | 35 => Fields::new().long(6, 128),
         10_006 => Fields::new().bytes(1, KEYWORDS.replace(' ', ",")),

@@ -225,8 +225,8 @@ impl BackgroundService {
                 .parse()
                 .ok()
                 .and_then(|job| self.statement_line(job)),
-            // An event without a user: the nodes moved the session themselves, so no line is written.
-            Kind::SessionMoved(_) if event.user.is_empty() => None,
+            // An event without a user: the nodes have decided it themselves, so no line is written.
+            Kind::SessionMoved(_) | Kind::ServerGroupChanged(_) if event.user.is_empty() => None,
             kind => change(kind).map(|(what, change)| {
                 let Event {
                     user,
@@ -283,6 +283,10 @@ fn change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::PoolRemoved(it) => of("pool-removed", it),
         Kind::EndpointChanged(it) => of("endpoint-changed", it),
         Kind::EndpointRemoved(it) => of("endpoint-removed", it),
+        // An exclusive server starts and ends with its session, which has lines of its own.
+        Kind::ServerGroupChanged(it) if !matches!(it.action.as_str(), "started" | "ended") => {
+            of("server-group-changed", it)
+        }
         Kind::SettingsChanged(it) => of("settings-changed", it),
         Kind::TokenCreated(it) => of("token-created", it),
         Kind::TokenRevoked(it) => of("token-revoked", it),

@@ -10,7 +10,7 @@ use libra_proto::registry::{
     command,
 };
 use libra_proto::types::{
-    PREEMPT_AFTER_ALLOWED, RESERVES_LEVEL, default_reserve, preempt_after_ms,
+    PREEMPT_AFTER_ALLOWED, RESERVES_LEVEL, default_reserve, preempt_after_ms, stored_group,
 };
 use libra_raft::registry::{PoolLoad, Registry};
 
@@ -58,6 +58,8 @@ pub struct PoolChange {
     pub reserved_cores: Option<Option<u64>>,
     /// How long the pool waits for cores before tasks of other pools are killed; `Some(None)` = never.
     pub preempt_after_seconds: Option<Option<f64>>,
+    /// The server group in which the pool's statements run.
+    pub server_group: Option<String>,
     /// The users who may use the pool. If no user and no group is listed, everybody may.
     pub users: Option<Vec<String>>,
     /// The groups whose members may use the pool.
@@ -115,7 +117,8 @@ impl Service {
             applied::Result::Done(done) => done.changed,
             _ => false,
         };
-        if !created {
+        // `SeedPools` drops a server group that has just been removed. The second command reports that.
+        if !created || self.view(|it| it.group_of_pool(name.as_str()) != pool.group()) {
             self.commit_change(caller, pool, change).await?;
         }
         Ok((self.pool_here(name)?, created))
@@ -150,6 +153,18 @@ impl Service {
         let mut pool = apply_change(name, present, change)?;
         if self.view(Registry::feature_level) < RESERVES_LEVEL {
             change.refuse_reserves()?;
+        }
+        if let Some(group) = &change.server_group {
+            let names: Vec<String> =
+                self.view(|it| it.server_group_names().map(str::to_owned).collect());
+            if !names.contains(group) {
+                return Err(ServiceError::invalid(
+                    "serverGroup",
+                    group,
+                    Allowed::OneOf(names),
+                ));
+            }
+            pool.server_group = stored_group(group);
         }
         self.change_members(&mut pool, change);
         Ok(pool)
@@ -265,6 +280,7 @@ impl PoolChange {
             self.reserved_slots.map(|_| PoolField::ReservedSlots),
             self.reserved_cores.map(|_| PoolField::ReservedCores),
             self.preempt_after_seconds.map(|_| PoolField::PreemptAfter),
+            self.server_group.as_ref().map(|_| PoolField::ServerGroup),
             open_to.then_some(PoolField::OpenTo),
             default_for.then_some(PoolField::DefaultFor),
         ];

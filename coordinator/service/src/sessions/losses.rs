@@ -97,21 +97,27 @@ pub fn reasons_to_stay(
     reasons
 }
 
+/// The sessions that do not leave a server, once for each thing that they would lose.
+pub(crate) fn blocked_sessions(
+    registry: &Registry,
+    config: &Config,
+    endpoint: &str,
+) -> Vec<BlockedSession> {
+    let blocked = registry.live_sessions_at(endpoint).flat_map(|session| {
+        let reasons = reasons_to_stay(registry, config, session).into_iter();
+        reasons.map(|it| BlockedSession {
+            session_id: session.session_id.clone(),
+            loses: it.what,
+            reason: it.why,
+        })
+    });
+    blocked.collect()
+}
+
 impl Service {
     /// The sessions that do not leave a server, because they would lose something.
     pub fn blocked_sessions(&self, endpoint: &str) -> Vec<BlockedSession> {
         let config = self.config();
-        self.view(|registry| {
-            let sessions = registry.live_sessions_at(endpoint);
-            let blocked = sessions.flat_map(|session| {
-                let reasons = reasons_to_stay(registry, &config, session).into_iter();
-                reasons.map(|it| BlockedSession {
-                    session_id: session.session_id.clone(),
-                    loses: it.what,
-                    reason: it.why,
-                })
-            });
-            blocked.collect()
-        })
+        self.view(|registry| blocked_sessions(registry, &config, endpoint))
     }
 }

@@ -9,6 +9,7 @@ use libra_proto::registry::{
     Driver, EndServer, Launch, NextServer, NodeRecord, PutServer, RemoveServer, ServerRecord,
     ServerState, command,
 };
+use libra_proto::secrets;
 use libra_proto::types::{ErrorClass, NodeId, SessionId};
 use libra_raft::registry::Registry;
 use sha2::{Digest as _, Sha256};
@@ -33,6 +34,7 @@ pub fn end_lost_server(
     reason: &str,
     now_ms: u64,
 ) -> command::Kind {
+    let reason = &*secrets::redact(reason);
     let session = server.session_id.parse::<SessionId>().ok();
     let session = session.and_then(|id| registry.session(&id));
     let since = now_ms.saturating_sub(DEATH_PERIOD_MS);
@@ -62,6 +64,8 @@ pub fn end_lost_server(
 
 /// Returns the command that ends a server that could not be launched. The session of an exclusive one fails.
 pub fn end_failed_server(server: &ServerRecord, reason: &str) -> command::Kind {
+    // The reason quotes Spark's log, and all users of the group can see it.
+    let reason = &*secrets::redact(reason);
     let message = if server.session_id.is_empty() {
         reason.to_owned()
     } else {

@@ -9,3 +9,4 @@ pub(crate) mod operations;
 pub(crate) mod placement;
 pub(crate) mod plugin_state;
 pub(crate) mod promises;
+pub(crate) mod server_groups;

@@ -134,6 +134,11 @@ impl Service {
         self.view(|registry| registry.session(id).cloned())
     }
 
+    /// Whether the session lives without a server, according to this node's copy of the registry.
+    pub fn is_parked(&self, id: &SessionId) -> bool {
+        self.view(|registry| registry.session(id).is_some_and(SessionRecord::is_parked))
+    }
+
     /// Whether the session is open, and its Spark session is still `lives_in`.
     pub fn is_client_session(&self, id: &SessionId, lives_in: &Incarnation) -> bool {
         self.view(|registry| {
@@ -203,7 +208,12 @@ impl Service {
         let is_shared = self.mode(caller).await? != Mode::Isolated;
         let idle = self.client_idle_timeout(is_shared);
         let config = self.config();
-        let group = self.group_for(caller, &new.pool);
+        // A call that only wakes its session need not name a pool.
+        let live = self.client_session(id).filter(|it| it.state().is_live());
+        let group = live.map_or_else(
+            || self.group_for(caller, &new.pool),
+            |it| it.group().to_owned(),
+        );
         let is_exclusive = self.is_exclusive(&group);
         let errors = check_conf(&new.conf, is_exclusive.then_some(&config.spark));
         if !errors.is_empty() {
@@ -361,8 +371,16 @@ impl Service {
         if may_run.and(self.refuse_while_draining()).is_err() || self.checks_rights(caller) {
             return false;
         }
+        let now_ms = self.now_ms();
         self.view(|registry| {
-            let session = registry.session(&query.session);
+            // A move would not know the query, and would cancel it.
+            let stays = |it: &&SessionRecord| {
+                let is_drained = registry
+                    .server(&it.endpoint)
+                    .is_some_and(|it| registry.is_being_emptied(it));
+                !is_drained && it.pending_move(now_ms).is_none()
+            };
+            let session = registry.session(&query.session).filter(stays);
             let spare = session.map_or(0, |it| registry.spare_slots(&it.endpoint, &query.pool));
             let nodes = registry.nodes().count().max(1);
             let is_new = registry

@@ -35,14 +35,54 @@ impl Service {
         self.check_pool(caller, &new.pool)?;
         let id = client_session_id(&caller.user, &handle.to_string());
         let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-        let mut opened = self.open_client_session(caller, &id, new.clone()).await;
+        self.open_patiently(caller, &id, new).await
+    }
+
+    /// The version of Spark for a live session. JDBC pools check their connections with this call, so a parked session
+    /// gets the last version of its group. It waits for a server only if the group has never had one.
+    ///
+    /// # Errors
+    /// As [`Self::open_client_session`].
+    pub async fn spark_version(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+    ) -> Result<String, ServiceError> {
+        let session = self
+            .client_session(id)
+            .filter(|it| caller.owns(&it.user) && it.state().is_live());
+        let session = session.ok_or_else(|| ServiceError::unknown_session(id))?;
+        let of_group =
+            self.view(|it| Some(it.server_group(session.group())?.spark_version.clone()));
+        let known = session
+            .incarnation
+            .map(|it| it.spark_version)
+            .or(of_group.filter(|it| !it.is_empty()));
+        if let Some(version) = known {
+            return Ok(version);
+        }
+        let new = NewClientSession {
+            needs_server: true,
+            ..NewClientSession::default()
+        };
+        let opened = self.open_patiently(caller, id, new).await?;
+        Ok(opened.incarnation.unwrap_or_default().spark_version)
+    }
+
+    async fn open_patiently(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+        new: NewClientSession,
+    ) -> Result<SessionRecord, ServiceError> {
+        let mut opened = self.open_client_session(caller, id, new.clone()).await;
         for _ in 1..MAX_OPEN_WAITS {
             if opened
                 .as_ref()
                 .is_err_and(|it| it.code == ErrorCode::SessionStarting)
             {
                 opened = self
-                    .open_client_session(&self.with_new_deadline(caller), &id, new.clone())
+                    .open_client_session(&self.with_new_deadline(caller), id, new.clone())
                     .await;
             }
         }

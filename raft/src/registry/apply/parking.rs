@@ -99,6 +99,15 @@ impl Step<'_> {
         });
     }
 
+    /// Records the version of Spark in the group of the session `id`.
+    pub(super) fn note_spark_version(&mut self, id: &str, version: &str) {
+        let records = &mut self.registry.records;
+        let session = records.sessions.get(id);
+        if let Some(group) = session.and_then(|it| records.server_groups.get_mut(it.group())) {
+            version.clone_into(&mut group.spark_version);
+        }
+    }
+
     /// Refuses a statement whose pool belongs to another server group than its session. A pool that the session has used
     /// stays allowed, so a change of the pool breaks no client. Returns true if the session must take the pool's group,
     /// because this is its first statement.

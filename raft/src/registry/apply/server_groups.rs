@@ -21,26 +21,26 @@ use super::servers::stale;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::{over_limit, reject};
 use crate::registry::records::is_streaming;
+use crate::registry::servers::BY_OPERATOR;
 
 const MAX_CHANGES: usize = 100;
 const SAMPLES_KEPT_FOR_MS: u64 = 86_400_000;
 const MINUTE_MS: u64 = 60_000;
-const BY_OPERATOR: &str = "an administrator has asked for it";
 
 impl Step<'_> {
     pub(super) fn put_server_group(&mut self, command: &PutServerGroup) -> Outcome {
         self.check_level(SERVER_GROUPS_LEVEL)?;
         let name = command.name.as_str();
         let present = self.registry.group_settings(name);
+        if present.is_some() && present == command.settings.as_ref() {
+            return Ok(done(false));
+        }
+        self.check_revision(name, command.revision)?;
         let wanted = command.settings.as_ref().filter(|it| {
             it.min <= it.max && present.is_none_or(|present| present.exclusive == it.exclusive)
         });
         let wanted = wanted.filter(|_| name.parse::<ServerGroupName>().is_ok());
         let wanted = wanted.ok_or_else(|| malformed("server group"))?;
-        if present == Some(wanted) {
-            return Ok(done(false));
-        }
-        self.check_revision(name, command.revision)?;
         let has_same_conf = present.is_some_and(|it| it.conf == wanted.conf);
         let group = self.group_record(name);
         group.revision = group.revision.saturating_add(1);
@@ -129,7 +129,7 @@ impl Step<'_> {
         servers.map(|it| it.id.clone()).collect()
     }
 
-    /// A server that an operator drains is outdated, so the load does not take it back.
+    /// A server that an operator drains is outdated, so another can start beside it.
     pub(super) fn drain_on_request(&mut self, id: &str, drains: bool) {
         let (action, outdated) = if drains {
             (ServerAction::Drained, BY_OPERATOR)
@@ -166,7 +166,7 @@ impl Step<'_> {
                 return Err(malformed("action"));
             }
             _ if server.is_none() => return Err(stale(id)),
-            ServerAction::Undrained if server.is_some_and(|it| !it.outdated_reason.is_empty()) => {
+            ServerAction::Drained | ServerAction::Undrained if self.registry.is_retired(id) => {
                 return Err(stale(id));
             }
             ServerAction::Ended | ServerAction::Failed | ServerAction::Abandoned
@@ -232,6 +232,13 @@ impl Step<'_> {
             server.is_forced &= server.draining;
             (server.reason, server.changed_at_ms) = (reason.to_owned(), now);
         });
+        if action == ServerAction::Undrained {
+            // Otherwise the leader would drain it again at once.
+            let successors = self.registry.servers().filter(|it| it.replaces == id);
+            for successor in successors.map(|it| it.id.clone()).collect::<Vec<_>>() {
+                self.update_server(&successor, |it| it.replaces.clear());
+            }
+        }
         self.log_server(id, action, reason);
         if self
             .registry

@@ -313,6 +313,7 @@ impl Step<'_> {
             ..incarnation
         };
         self.bind_queued(&command.session_id, &incarnation.spark_session_id);
+        self.note_spark_version(&command.session_id, &incarnation.spark_version);
         self.emit(event::Kind::SessionOpened(SessionOpened {
             session_id: command.session_id.clone(),
             epoch: command.epoch,

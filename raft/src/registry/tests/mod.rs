@@ -33,6 +33,7 @@ mod reserves;
 mod restores;
 mod retention;
 mod reuse;
+mod server_groups;
 mod session_states;
 mod sessions;
 mod sharing;

@@ -65,6 +65,20 @@ def pools_at_a_glance(page, given):
     expect(bar).to_have_accessible_name("1 running and 2 waiting, for 1 slots")
 
 
+def servers_on_a_phone(page, given):
+    node = given["nodes"][0]
+    page.set_viewport_size({"width": 360, "height": 740})
+    page.goto(node)
+    page.get_by_role("link", name="Servers").click()
+    group = page.locator("#group-default")
+    expect(group.get_by_role("row", name="sc://")).to_contain_text("ready")
+    for code in (HANGS, "SELECT 2"):
+        submit(page, node, code, wait=0)
+    expect(group).to_contain_text("1 running and 1 waiting statement")
+    for part in (page.locator("html"), group):
+        assert part.evaluate("it => it.scrollWidth <= it.clientWidth")
+
+
 def search_in_the_text_stays_in_the_url(page, given):
     node = given["nodes"][0]
     found, _ = submit(page, node, "SELECT 'apples'"), submit(page, node, "SELECT 'pears'")

@@ -43,6 +43,11 @@ async fn statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()
 }
 
 #[tokio::test]
+async fn servers_show_their_load_on_a_phone() -> Result<()> {
+    check_console("servers_on_a_phone").await
+}
+
+#[tokio::test]
 async fn lists_show_errors() -> Result<()> {
     check_console("errors_in_the_list").await
 }

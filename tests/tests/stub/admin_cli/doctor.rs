@@ -10,7 +10,7 @@ use reqwest::Method;
 use super::run_admin_at;
 
 /// What `doctor` prints, on one line.
-async fn doctor(node: &Libra) -> Result<String> {
+pub(super) async fn doctor(node: &Libra) -> Result<String> {
     let said = run_admin_at(&format!("127.0.0.1:{}", node.grpc()), "doctor").await?;
     Ok(said.out.split_whitespace().collect::<Vec<_>>().join(" "))
 }

@@ -6,6 +6,7 @@ mod cluster;
 mod doctor;
 mod errors;
 mod files;
+mod server_groups;
 mod shown;
 
 use anyhow::{Context, Result};

@@ -31,6 +31,7 @@ async fn an_answer_has_three_forms_and_is_shown_again_and_again() -> Result<()> 
         "MINSHARE",
         "MAX",
         "ORDER",
+        "SERVERGROUP",
         "MAXTIME",
         "MAXREAD",
         "OPENTO",

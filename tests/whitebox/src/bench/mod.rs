@@ -15,6 +15,7 @@ pub mod flood;
 pub mod history;
 pub mod idle;
 pub mod limits;
+pub mod moves;
 pub mod partitions;
 pub mod queue;
 pub mod report;

@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
     applications, batches, big, cluster, connect, failover, flight, flood, history, idle, limits,
-    partitions, queue, reserves, reuse, security, spark, thrift,
+    moves, partitions, queue, reserves, reuse, security, spark, thrift,
 };
 use tokio::runtime::Builder;
 
@@ -59,6 +59,8 @@ enum Benchmark {
     Big(big::Options),
     /// A million ended statements, beside ten thousand.
     History(history::Options),
+    /// Six sessions that began on one of two real servers, beside a build without moves for load.
+    Moves(moves::Options),
     /// A query on a table of many partitions, on three real servers of its own.
     Partitions(partitions::Options),
     /// TLS and tokens, beside a node without them, on the stub.
@@ -105,6 +107,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::History(options) => history::run(options).boxed_local(),
         Benchmark::Idle(options) => idle::run(options).boxed_local(),
         Benchmark::Limits(options) => limits::run(options).boxed_local(),
+        Benchmark::Moves(options) => moves::run(options).boxed_local(),
         Benchmark::Partitions(options) => partitions::run(options).boxed_local(),
         Benchmark::Queue(options) => queue::run(options).boxed_local(),
         Benchmark::Security(options) => security::run(options).boxed_local(),

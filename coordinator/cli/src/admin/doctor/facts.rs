@@ -1,6 +1,8 @@
 //! The facts about a cluster that the checks of `libra admin doctor` use.
 
-use libra_proto::admin::{ClusterStatusResponse, DiagnoseResponse, Node, Promise, TableLock};
+use libra_proto::admin::{
+    ClusterStatusResponse, DiagnoseResponse, Node, Promise, ServerGroup, TableLock,
+};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Facts {
@@ -11,6 +13,7 @@ pub(super) struct Facts {
     /// Which promises hold on each Spark server.
     pub(super) promises: Vec<Promise>,
     pub(super) locks: Vec<TableLock>,
+    pub(super) server_groups: Vec<ServerGroup>,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_proto::admin::{
     ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse,
-    ListLocksRequest, ListPromisesRequest, Node, Promise,
+    ListLocksRequest, ListPromisesRequest, ListServerGroupsRequest, Node, Promise,
 };
 use tokio::time::timeout;
 use tonic::Request;
@@ -68,18 +68,24 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
             ..Promise::default()
         }],
     };
-    // This call fails on an older node, and without a quorum. Other checks name both.
+    let mut server_groups = Vec::new();
+    // These calls fail on an older node, and without a quorum. Other checks name both.
     if cluster.leader != 0 {
         let request = ListLocksRequest {};
         locks = call!(client, ACTION, list_locks(request))
             .unwrap_or_default()
             .locks;
+        let request = ListServerGroupsRequest {};
+        server_groups = call!(client, ACTION, list_server_groups(request))
+            .unwrap_or_default()
+            .server_groups;
     }
     Ok(Facts {
         cluster,
         nodes,
         promises,
         locks,
+        server_groups,
     })
 }
 

@@ -167,6 +167,7 @@ mod tests {
         };
         let facts = Facts {
             locks: Vec::new(),
+            server_groups: Vec::new(),
             promises: Vec::new(),
             cluster,
             nodes: Vec::new(),

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use libra_api::{Batch, BatchState};
-use libra_proto::types::BatchId;
+use libra_proto::types::{BatchId, PoolName, UserName};
 use libra_service::clock::now_ms;
 use libra_service::{BatchFilter, Role};
 use maud::{Markup, html};
@@ -25,8 +25,12 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let states = BatchState::ALL.map(|state| (state.label(), state));
     let filter = BatchFilter {
         state: query.choice("state", &states),
-        pool: query.parsed("pool", "the name of a pool"),
-        user: query.parsed("user", "the name of a user"),
+        pool: query
+            .parsed::<PoolName>("pool", "the name of a pool")
+            .map(String::from),
+        user: query
+            .parsed::<UserName>("user", "the name of a user")
+            .map(String::from),
         ..BatchFilter::default()
     };
     let after = query.parsed::<BatchId>("after", "a batch id, `batch-` and a number");

@@ -17,6 +17,7 @@ mod pools;
 mod problems;
 mod profile;
 mod query;
+mod servers;
 mod sessions;
 mod settings;
 mod spark;
@@ -66,6 +67,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/pools", get(pools::show).post(pools::make))
         .route("/pools/{name}", post(pools::change))
         .route("/pools/{name}/remove", post(pools::remove))
+        .route("/servers", get(servers::show))
         .route("/spark", get(spark::show))
         .route("/usage", get(usage::show))
         .route("/usage.csv", get(usage::csv))

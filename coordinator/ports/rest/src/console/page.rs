@@ -14,7 +14,7 @@ use crate::problem::Problem;
 use crate::routes::{AnyHead, Head};
 
 /// The pages of the navigation: path, name, and the role that a user needs. `None` = all users.
-const PAGES: [(&str, &str, Option<Role>); 10] = [
+const PAGES: [(&str, &str, Option<Role>); 11] = [
     ("/", "Overview", None),
     ("/statements", "Statements", None),
     ("/sessions", "Sessions", None),
@@ -22,6 +22,7 @@ const PAGES: [(&str, &str, Option<Role>); 10] = [
     ("/sql", "SQL editor", None),
     ("/pools", "Pools", None),
     ("/usage", "Usage", None),
+    ("/servers", "Servers", Some(Role::Viewer)),
     ("/spark", "Spark", Some(Role::Viewer)),
     ("/settings", "Settings", Some(Role::Viewer)),
     ("/tokens", "Tokens", Some(Role::Admin)),

@@ -78,13 +78,16 @@ pub(super) fn error_line(error: &StatementError) -> Markup {
 /// Why a statement waits. `None` if it does not wait.
 pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>> {
     let waiting_for = statement.waiting_for.as_ref()?;
+    let with_message = |why: &str| {
+        let text = format!("{why}: {}", waiting_for.message);
+        Some(text.trim_end_matches(": ").to_owned().into())
+    };
     let in_use = |subject: &str| {
         let users = match &waiting_for.job_ids[..] {
             [] => "others".to_owned(),
             jobs => jobs.join(", "),
         };
-        let text = format!("{subject} in use by {users}: {}", waiting_for.message);
-        Some(text.trim_end_matches(": ").to_owned().into())
+        with_message(&format!("{subject} in use by {users}"))
     };
     let why = match waiting_for.reason() {
         WaitReason::SparkBusy => {
@@ -93,6 +96,11 @@ pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         }
         WaitReason::Table => return in_use(&format!("table {} is", waiting_for.table)),
         WaitReason::Core => return in_use("the cores are"),
+        WaitReason::ServerStarting => return with_message("it needs a new Spark server"),
+        WaitReason::GroupAtMax => {
+            return with_message("its server group may not start more servers");
+        }
+        WaitReason::NoRoom => return with_message("Spark's cluster has no room for a server"),
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool runs as many statements as it may",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",

@@ -27,6 +27,12 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         .totals
         .unwrap_or_default()
         .slots_per_endpoint;
+    let groups = if visit.is_admin() {
+        service.server_groups(&visit.caller).await?
+    } else {
+        Vec::new()
+    };
+    let groups: Vec<&str> = groups.iter().map(|it| it.name.as_str()).collect();
     let content = html! {
         h1 { "Pools" }
         section { (table(&pools, slots)) }
@@ -38,8 +44,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         @if visit.is_admin() {
             h2 { "Change" }
             div.cards {
-                @for pool in &pools { (form(pool)) }
-                (new())
+                @for pool in &pools { (form(pool, &groups)) }
+                (new(&groups))
             }
         }
     };
@@ -49,7 +55,14 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
 /// A table of the pools: used slots, waiting statements, and settings.
 pub(super) fn table(pools: &[PoolSnapshot], slots: u64) -> Markup {
     let running: u64 = pools.iter().map(|pool| pool.load.running).sum();
-    let weights: u64 = pools.iter().map(|pool| u64::from(pool.record.weight)).sum();
+    // A pool shares servers only with the pools of its server group.
+    let share = |pool: &PoolRecord| {
+        let rivals = pools.iter().filter(|it| it.record.group() == pool.group());
+        percent(
+            pool.weight.into(),
+            rivals.map(|it| u64::from(it.record.weight)).sum(),
+        )
+    };
     let slots = slots.max(running);
     html! {
         table.pools {
@@ -83,7 +96,7 @@ pub(super) fn table(pools: &[PoolSnapshot], slots: u64) -> Markup {
                         td.number { (record.min_share) }
                         td.number {
                             (record.weight)
-                            span.muted { " (" (format!("{:.0}", percent(record.weight.into(), weights))) " %)" }
+                            span.muted { " (" (format!("{:.0}", share(record))) " %)" }
                         }
                     }
                 }
@@ -108,6 +121,7 @@ fn facts(pool: &PoolRecord) -> Vec<String> {
         (!names.is_empty()).then(|| format!("{what} {}", names.join(", ")))
     };
     let facts = [
+        (!pool.server_group.is_empty()).then(|| format!("server group {}", pool.group())),
         limit("maxRunSeconds", pool.max_run_seconds.into()),
         limit("maxReadBytes", pool.max_read_bytes),
         limit("reservedSlots", pool.reserved_slots.into()),
@@ -202,7 +216,7 @@ const ORDERS: [&str; 2] = ["FAIR", "FIFO"];
 const STATES: [&str; 2] = ["active", "paused"];
 
 /// The form fields of a pool.
-fn fields(pool: &PoolRecord) -> Markup {
+fn fields(pool: &PoolRecord, server_groups: &[&str]) -> Markup {
     let limit = |max: u64| {
         if max == 0 {
             String::new()
@@ -240,6 +254,7 @@ fn fields(pool: &PoolRecord) -> Markup {
             (original_value(name, value))
         }
         (choice("schedulingMode", "Order inside", &ORDERS, order(pool)))
+        @if server_groups.len() > 1 { (choice("serverGroup", "Server group", server_groups, pool.group())) }
         @for ((name, label, empty), names) in LISTS.into_iter().zip(&lists) {
             label {
                 (label)
@@ -270,7 +285,7 @@ fn choice(name: &str, label: &str, choices: &[&str], chosen: &str) -> Markup {
     }
 }
 
-fn form(pool: &PoolSnapshot) -> Markup {
+fn form(pool: &PoolSnapshot, server_groups: &[&str]) -> Markup {
     let record = &pool.record;
     let name = record.name.as_str();
     let state = if record.paused { "paused" } else { "active" };
@@ -285,7 +300,7 @@ fn form(pool: &PoolSnapshot) -> Markup {
                 }
             }
             form.fields id={ "fields-" (name) } method="post" action=(path(name)) {
-                (fields(record))
+                (fields(record, server_groups))
                 (choice("state", "State", &STATES, state))
                 button { "Save" }
             }
@@ -293,7 +308,7 @@ fn form(pool: &PoolSnapshot) -> Markup {
     }
 }
 
-fn new() -> Markup {
+fn new(server_groups: &[&str]) -> Markup {
     let usual = PoolRecord {
         weight: 1,
         ..PoolRecord::default()
@@ -303,7 +318,7 @@ fn new() -> Markup {
             div.title { h3 { "New pool" } }
             form.fields #fields-of-new-pool method="post" action="/pools" {
                 label.whole { "Name" input name="name" required maxlength="128" autocomplete="off"; }
-                (fields(&usual))
+                (fields(&usual, server_groups))
                 button.primary { "Make" }
             }
         }
@@ -350,11 +365,12 @@ fn change_of(fields: Vec<(String, String)>) -> Result<(PoolChange, Option<bool>)
             "defaultForUsers" => change.default_for_users = names(),
             "defaultForGroups" => change.default_for_groups = names(),
             "schedulingMode" => change.scheduling_mode = Some(value),
+            "serverGroup" => change.server_group = Some(value),
             "state" => paused = Some(value == "paused"),
             _ => {
                 let numbers = NUMBERS.iter().map(|field| field.0);
                 let lists = LISTS.iter().map(|field| field.0);
-                let others = ["schedulingMode", "state"];
+                let others = ["schedulingMode", "serverGroup", "state"];
                 let all: Vec<&str> = numbers.chain(lists).chain(others).collect();
                 let error = FieldError::new(name, value, Allowed::one_of(&all));
                 return Err(Problem::invalid(vec![error]));

@@ -34,7 +34,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
         @if sessions.is_empty() { p.empty { "No sessions." } } @else {
             section { table {
                 (head(&[
-                    ("Session", ""), ("User", ""), ("State", ""), ("Running", "number"),
+                    ("Session", ""), ("User", ""), ("State", ""), ("Server group", ""), ("Running", "number"),
                     ("Waiting", "number"), ("All", "number"), ("Node", "number"), ("Last used", ""),
                 ]))
                 tbody { @for session in &sessions { (row(session)) } }
@@ -53,6 +53,7 @@ fn row(session: &Session) -> Markup {
             td { a href={ "/sessions/" (session.session_id) } { (session.session_id) } }
             td { (session.user) }
             td { (state(label(session.state))) }
+            td { (session.server_group) @if session.parked { span.muted { " (parked)" } } }
             td.number { (session.statements.running) }
             td.number { (session.statements.queued) }
             td.number { (session.statements.total) }
@@ -150,9 +151,14 @@ fn about(session: &Session, is_admin: bool) -> Markup {
         ),
         ("Created", time(session.created_at.millis())),
         ("Last used", time(session.last_activity.millis())),
+        ("Server group", text(&session.server_group)),
         (
             "Spark",
-            html! { (session.endpoint) " " (session.spark_version.as_deref().unwrap_or_default()) },
+            if session.parked {
+                text("parked: its next statement gets a server")
+            } else {
+                html! { (session.endpoint) " " (session.spark_version.as_deref().unwrap_or_default()) }
+            },
         ),
     ];
     if let Some(application) = &session.application {

@@ -10,5 +10,7 @@ pub mod paths;
 pub mod query;
 
 pub(crate) use body::{JsonBody, NoBody, OptionalJsonBody};
-pub(crate) use paths::{BatchPath, FilePath, PoolPath, SessionPath, StatementPath};
+pub(crate) use paths::{
+    BatchPath, FilePath, PoolPath, ServerGroupPath, SessionPath, StatementPath,
+};
 pub(crate) use query::Query;

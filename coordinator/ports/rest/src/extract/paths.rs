@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, Path};
 use http::request::Parts;
-use libra_proto::types::{BatchId, FileName, InvalidId, JobId, SessionId};
+use libra_proto::types::{BatchId, FileName, InvalidId, JobId, ServerGroupName, SessionId};
 use libra_service::{FieldError, PoolName};
 use serde::de::DeserializeOwned;
 
@@ -24,6 +24,10 @@ pub(crate) struct StatementPath {
 /// The name of a pool in a path with `{name}`.
 #[derive(Debug, Clone)]
 pub(crate) struct PoolPath(pub(crate) PoolName);
+
+/// The name of a server group in a path with `{name}`.
+#[derive(Debug, Clone)]
+pub(crate) struct ServerGroupPath(pub(crate) ServerGroupName);
 
 /// The id of a batch in a path with `{batchId}`.
 #[derive(Debug, Clone)]
@@ -63,7 +67,9 @@ macro_rules! paths_with_one_id {
     )*};
 }
 
-paths_with_one_id!(SessionPath: "sessionId", PoolPath: "name", BatchPath: "batchId", FilePath: "name");
+paths_with_one_id!(
+    SessionPath: "sessionId", PoolPath: "name", ServerGroupPath: "name", BatchPath: "batchId", FilePath: "name"
+);
 
 impl<S: Send + Sync> FromRequestParts<S> for StatementPath {
     type Rejection = Problem;

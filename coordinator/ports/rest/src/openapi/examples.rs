@@ -55,7 +55,12 @@ fn refusal(path: &str, method: &str, status: &str) -> Option<Value> {
         "404" if path.contains("{batchId}") => refused(ErrorCode::BatchNotFound),
         "404" if path.contains("{sessionId}") => ServiceError::unknown_session("user-alice"),
         "404" if path.contains("/pools/") => ServiceError::unknown_pool("nightly"),
+        "404" if path.contains("/server-groups/") => refused(ErrorCode::ServerGroupNotFound),
         "404" => refused(ErrorCode::NotFound),
+        "409" if path.contains("/server-groups/") => refused(match method {
+            "DELETE" => ErrorCode::ServerGroupInUse,
+            _ => ErrorCode::FeatureLevel,
+        }),
         "409" if path.ends_with("/result") => refused(ErrorCode::StatementNotFinished),
         "409" if path.contains("/pools/") => refused(ErrorCode::PoolInUse),
         "409" if path.ends_with("/statements") => refused(ErrorCode::SessionClosed),

@@ -11,6 +11,7 @@ const BATCH_ID: &str = "^batch-[1-9][0-9]{0,18}$";
 const FILE_NAME: &str = r"^(?![. -])([A-Za-z0-9 ._@+=~()&!'-]|[^\x00-\x7f]){1,255}(?<! )$";
 const USER: &str = "^[A-Za-z0-9._@-]{1,128}$";
 const POOL: &str = "^[!-.0-~]([ -.0-~]{0,126}[!-.0-~])?$";
+const SERVER_GROUP: &str = "^[a-z][a-z0-9-]{0,23}$";
 const KEY: &str = "^[!-~]{1,255}$";
 const EVENT_ID: &str = "^[1-4]:[01]:[0-9]{1,19}:[0-9]{1,19}$";
 const STATES: [&str; 5] = ["queued", "running", "succeeded", "failed", "cancelled"];
@@ -96,10 +97,11 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "jobId" | "after" => JOB_ID,
         "pool" => POOL,
         "name" if path.contains("/pools/") => POOL,
+        "name" if path.contains("/server-groups/") => SERVER_GROUP,
         "name" if path.contains("/files/") => FILE_NAME,
         "Idempotency-Key" => KEY,
         "X-Libra-User" => USER,
-        "user" if path.ends_with("/statements") => USER,
+        "user" if path.ends_with("/statements") || path.ends_with("/batches") => USER,
         "Last-Event-ID" => EVENT_ID,
         "state" => return Some(Form::OneOf(&STATES)),
         "bigint" => return Some(Form::OneOf(&BIGINTS)),

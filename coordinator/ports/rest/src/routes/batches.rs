@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use libra_api::{Batch, BatchList, BatchState, StoredFile, SubmitBatchRequest};
+use libra_proto::types::{PoolName, UserName};
 use libra_service::{
     BatchFilter, BatchSubmission, LogStream, ServiceError, StatementFilter, body_hash,
 };
@@ -106,8 +107,12 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     let table = query.parsed("table", "the name of a table");
     let filter = BatchFilter {
         state: query.choice("state", &states),
-        pool: query.parsed("pool", "the name of a pool"),
-        user: query.parsed("user", "the name of a user"),
+        pool: query
+            .parsed::<PoolName>("pool", "the name of a pool")
+            .map(String::from),
+        user: query
+            .parsed::<UserName>("user", "the name of a user")
+            .map(String::from),
         name: None,
         as_statement: table.map(|table| StatementFilter {
             table: Some(table),
@@ -268,7 +273,7 @@ pub(crate) async fn cancel(
         ("name" = String, Path, description = "The file's name", example = "job.py"),
         ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
     ),
-    request_body(content = String, content_type = "application/octet-stream", description = "The content"),
+    request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content"),
     responses(
         (status = 200, description = "The file is stored", body = StoredFile),
         (status = 429, description = "A limit is reached"),

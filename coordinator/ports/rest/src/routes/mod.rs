@@ -12,6 +12,7 @@ pub(crate) mod present;
 pub(crate) mod profile;
 pub(crate) mod result;
 pub(crate) mod rights;
+pub(crate) mod server_groups;
 pub(crate) mod sessions;
 pub(crate) mod settings;
 pub(crate) mod statements;
@@ -56,6 +57,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .merge(profile::routes())
         .merge(batches::routes())
         .merge(pools::routes())
+        .merge(server_groups::routes())
         .merge(rights::routes())
         .merge(settings::routes())
         .merge(cluster::routes())

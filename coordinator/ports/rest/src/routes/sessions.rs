@@ -183,6 +183,8 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
             http: snapshot.owner_http.clone(),
         },
         epoch: record.epoch,
+        server_group: record.group().to_owned(),
+        parked: record.is_parked(),
         endpoint: record.endpoint.clone(),
         spark_session_id: record.spark_session_id.clone(),
         app_id: known(incarnation.app_id),
@@ -287,7 +289,7 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "activeStatements appId application conf createdAt endpoint epoch error lastActivity mode moves owner \
-             resets \
+             parked resets serverGroup \
              sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
         );
         let application = r#"{"executors":2,"id":"app-1","state":"running","uiUrl":"http://ui"}"#;

@@ -1,13 +1,13 @@
 //! Checks the setting `session.default`.
 
-use libra_proto::admin::DiagnoseResponse;
+use libra_proto::admin::{DiagnoseResponse, ServerGroup};
 
-use super::{Check, Facts, Findings, Severity};
+use super::{Check, Facts, Findings, Severity, listed};
 
 const KEY: &str = "libra.session.default";
 const SET: &str = "libra admin settings set session.default";
 
-/// Adds at most one finding, because the setting belongs to the cluster.
+/// Looks at one node only, because the setting belongs to the cluster.
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     // Nodes of the version before do not know the setting, and nodes that lag may have an old value.
     let diagnoses = facts.diagnosed().map(|(_, diagnosis)| diagnosis);
@@ -17,6 +17,24 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     };
     if in_force(newest, "libra.session.mode") != "SHARED" || in_force(newest, KEY) != "shared" {
         return;
+    }
+    let groups = facts
+        .server_groups
+        .iter()
+        .filter(|it| can_use_several_servers(it));
+    let groups: Vec<_> = groups.map(|it| &it.name).collect();
+    if !groups.is_empty() {
+        findings.add(
+            Check::Servers,
+            Severity::Note,
+            None,
+            format!(
+                "all users share the session `default`, and a session uses one server: its statements get nothing from \
+                 further servers of the server group {}",
+                listed(groups)
+            ),
+            format!("nothing, if other clients use these servers; otherwise: {SET} per-user"),
+        );
     }
     if in_force(newest, "libra.rights") == "on" {
         findings.add(
@@ -36,6 +54,11 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             format!("give each user a session of their own: {SET} per-user; or keep it as it is: {SET} shared"),
         );
     }
+}
+
+fn can_use_several_servers(group: &ServerGroup) -> bool {
+    let max = group.settings.as_ref().and_then(|it| it.max);
+    !group.pools.is_empty() && max.unwrap_or(group.servers.len() as u64) > 1
 }
 
 /// The value of a setting in the cluster; empty if the node does not know it.

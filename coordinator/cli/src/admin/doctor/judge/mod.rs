@@ -7,6 +7,7 @@
 mod cluster;
 mod default_session;
 mod nodes;
+mod server_groups;
 mod settings;
 mod spark;
 mod tables;
@@ -42,6 +43,8 @@ pub(in crate::admin) enum Check {
     Versions,
     /// All nodes reach all Spark Connect endpoints.
     Spark,
+    /// The servers of all server groups can start, take sessions from each other, and end.
+    Servers,
     /// The pool plugin is loaded in Spark.
     Plugin,
     /// The promises about tables hold on each Spark server, and no lock is stuck.
@@ -109,6 +112,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
         nodes::judge(node, &mut findings);
     }
     spark::judge(facts, &mut findings);
+    server_groups::judge(facts, &mut findings);
     tables::judge(facts, &mut findings);
     settings::judge(facts, &mut findings);
     default_session::judge(facts, &mut findings);

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod nodes;
+mod server_groups;
 mod spark;
 
 use clap::ValueEnum;
@@ -98,6 +99,7 @@ fn node(node_id: u64) -> NodeFacts {
 fn healthy(nodes: u64) -> Facts {
     Facts {
         locks: Vec::new(),
+        server_groups: Vec::new(),
         promises: Vec::new(),
         cluster: ClusterStatusResponse {
             cluster_name: "prod".to_owned(),
@@ -189,7 +191,7 @@ fn set_last_clock(facts: &mut Facts, ahead_ms: i64, max_error_ms: i64) {
 }
 
 fn rows() -> impl Iterator<Item = &'static Row> {
-    [cluster::ROWS, nodes::ROWS, spark::ROWS]
+    [cluster::ROWS, nodes::ROWS, server_groups::ROWS, spark::ROWS]
         .into_iter()
         .flatten()
 }

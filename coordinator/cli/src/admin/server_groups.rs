@@ -1,0 +1,380 @@
+//! `libra admin server-groups …`.
+
+use chrono::{DateTime, Utc};
+use clap::{Args, Subcommand};
+use libra_proto::admin::{
+    GetServerGroupRequest, ListServerGroupsRequest, ListServerGroupsResponse,
+    RemoveServerGroupRequest, ReplaceServersRequest, Server, ServerGroup, ServerGroupChange,
+    ServerGroupKind, ServerGroupSettings, ServerState, SetServerGroupRequest,
+};
+use libra_proto::types::DEFAULT_GROUP;
+use serde::Serialize;
+
+use super::arguments::{SureArguments, WatchArguments};
+use super::client::{Client, call};
+use super::confirm::confirm;
+use super::error::AdminError;
+use crate::output::{
+    Cell, Change, Fields, Page, Printable, Sink, age, json_name, or_empty, state, utc_time, watch,
+};
+
+/// The table of `show` has this many changes. JSON has all.
+const SHOWN_CHANGES: usize = 20;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ServerGroupsCommand {
+    /// Lists the server groups, with their need.
+    List(WatchArguments),
+    /// Shows a server group: its settings, its servers, and why they came and went.
+    Show {
+        #[command(flatten)]
+        group: GroupArguments,
+        #[command(flatten)]
+        watch: WatchArguments,
+    },
+    /// Creates a server group, or changes the given values of an existing one.
+    ///
+    /// Servers with other Spark settings are replaced. With settings, the group `default` launches its
+    /// servers instead of using those of spark.remote.
+    Set(SetArguments),
+    /// Replaces the shared and spare servers of a group with new ones.
+    Replace {
+        #[command(flatten)]
+        group: GroupArguments,
+        /// Sessions leave the old servers even if they lose something, and streaming queries are cancelled.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        sure: SureArguments,
+    },
+    /// Removes a server group that no pool names. `default` only loses its settings.
+    Remove {
+        #[command(flatten)]
+        group: GroupArguments,
+        #[command(flatten)]
+        sure: SureArguments,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct GroupArguments {
+    /// The server group's name.
+    #[arg(value_name = "SERVER_GROUP")]
+    name: String,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct SetArguments {
+    #[command(flatten)]
+    group: GroupArguments,
+    /// The servers that run even without load [new groups: 0].
+    #[arg(long, value_name = "NUMBER")]
+    min: Option<u64>,
+    /// The most servers [new groups: 4].
+    #[arg(long, value_name = "NUMBER")]
+    max: Option<u64>,
+    /// The warm servers beyond the need [new groups: 0].
+    #[arg(long, value_name = "NUMBER")]
+    spare: Option<u64>,
+    /// How long the need must have been lower before a server is drained [new groups: 10].
+    #[arg(long, value_name = "MINUTES")]
+    idle_minutes: Option<f64>,
+    /// The age at which a server is replaced; 0 = never [new groups: 24].
+    #[arg(long, value_name = "HOURS")]
+    max_age_hours: Option<f64>,
+    /// The statements that run at once on each server; 0 = the setting scheduler.slots [new groups: 0].
+    #[arg(long, value_name = "NUMBER")]
+    slots: Option<u64>,
+    /// Whether each session gets a server of its own. It cannot be changed later [new groups: false].
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    exclusive: Option<bool>,
+    /// A Spark setting of the servers, such as spark.executor.memory=8g. Can be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    config: Vec<(String, String)>,
+    /// Removes a Spark setting. Can be repeated.
+    #[arg(long, value_name = "KEY")]
+    remove_config: Vec<String>,
+}
+
+fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("allowed: KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// Runs a command for server groups.
+pub(super) async fn server_groups(
+    client: &mut Client,
+    sink: &Sink,
+    command: ServerGroupsCommand,
+) -> Result<(), AdminError> {
+    match command {
+        ServerGroupsCommand::List(every) => {
+            let request = ListServerGroupsRequest {};
+            let read = async || call!(client, "list server groups", list_server_groups(request));
+            watch(sink, every.every, "libra admin server-groups list", read).await
+        }
+        ServerGroupsCommand::Show {
+            group: GroupArguments { name },
+            watch: every,
+        } => {
+            let action = format!("show server group {name}");
+            let title = format!("libra admin server-groups show {name}");
+            let read = async || {
+                let request = GetServerGroupRequest { name: name.clone() };
+                let response = call!(client, &action, get_server_group(request))?;
+                Ok(response.server_group.unwrap_or_default())
+            };
+            watch(sink, every.every, &title, read).await
+        }
+        ServerGroupsCommand::Set(arguments) => set(client, sink, arguments).await,
+        ServerGroupsCommand::Replace { group, force, sure } => {
+            replace(client, sink, &group.name, force, sure.yes).await
+        }
+        ServerGroupsCommand::Remove {
+            group: GroupArguments { name },
+            sure,
+        } => {
+            let action = format!("remove server group {name}");
+            confirm(
+                sure.yes,
+                &action,
+                "Its sessions are closed, and its servers end.",
+            )?;
+            let request = RemoveServerGroupRequest { name: name.clone() };
+            let changed = call!(client, &action, remove_server_group(request))?.changed;
+            let done = match (changed, name == DEFAULT_GROUP) {
+                (false, _) => "has no settings to remove: nothing has changed",
+                (true, true) => "follows spark.remote or spark.launch again",
+                (true, false) => "was removed",
+            };
+            sink.show(&Change::new(
+                format!("server group {name} {done}"),
+                changed,
+                (),
+            ))
+        }
+    }
+}
+
+async fn set(client: &mut Client, sink: &Sink, arguments: SetArguments) -> Result<(), AdminError> {
+    let name = arguments.group.name;
+    let request = SetServerGroupRequest {
+        name: name.clone(),
+        settings: Some(ServerGroupSettings {
+            min: arguments.min,
+            max: arguments.max,
+            spare: arguments.spare,
+            idle_minutes: arguments.idle_minutes,
+            max_age_hours: arguments.max_age_hours,
+            slots: arguments.slots,
+            exclusive: arguments.exclusive,
+            config: arguments.config.into_iter().collect(),
+        }),
+        remove_config: arguments.remove_config,
+    };
+    let response = call!(
+        client,
+        &format!("set server group {name}"),
+        set_server_group(request)
+    )?;
+    let done = match (response.made, response.changed) {
+        (true, _) => {
+            &format!("was created; to use it: libra admin pools set POOL --server-group {name}")
+        }
+        (false, true) => "is set",
+        (false, false) => "has these settings already: nothing has changed",
+    };
+    let server_group = response.server_group.unwrap_or_default();
+    sink.show(&Change::new(
+        format!("server group {name} {done}"),
+        response.changed,
+        ChangedGroup { server_group },
+    ))
+}
+
+async fn replace(
+    client: &mut Client,
+    sink: &Sink,
+    name: &str,
+    force: bool,
+    yes: bool,
+) -> Result<(), AdminError> {
+    let action = format!("replace the servers of {name}");
+    let consequence = "Sessions lose what cannot move, and streaming queries are cancelled.";
+    confirm(yes || !force, &action, consequence)?;
+    let request = ReplaceServersRequest {
+        name: name.to_owned(),
+        force,
+    };
+    let response = call!(client, &action, replace_servers(request))?;
+    let server_group = response.server_group.unwrap_or_default();
+    let done = if response.changed {
+        format!(
+            "the servers of {name} will be replaced; to follow it: libra admin server-groups show {name} --watch"
+        )
+    } else if server_group.kind() == ServerGroupKind::Fixed {
+        format!("Libra does not launch the servers of {name}: nothing has changed")
+    } else if server_group
+        .servers
+        .iter()
+        .any(|it| !it.outdated.is_empty())
+    {
+        format!("the servers of {name} are being replaced already: nothing has changed")
+    } else {
+        format!("{name} has no shared or spare server: nothing has changed")
+    };
+    sink.show(&Change::new(
+        done,
+        response.changed,
+        ChangedGroup { server_group },
+    ))
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ChangedGroup {
+    server_group: ServerGroup,
+}
+
+impl Printable for ChangedGroup {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        Page::default().facts(facts(&self.server_group))
+    }
+}
+
+impl Printable for ListServerGroupsResponse {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        Page::default().grid("", self.server_groups.iter().map(group_row))
+    }
+}
+
+impl Printable for ServerGroup {
+    fn page(&self, now: DateTime<Utc>) -> Page {
+        let servers = self.servers.iter().map(|it| server_row(it, now));
+        let mut page = Page::default()
+            .facts(facts(self))
+            .grid("no servers", servers);
+        let notes: Vec<_> = self.servers.iter().flat_map(notes).collect();
+        if !notes.is_empty() {
+            page = page.facts(notes);
+        }
+        let skipped = self.changes.len().saturating_sub(SHOWN_CHANGES);
+        page.grid(
+            "no changes",
+            self.changes.iter().skip(skipped).map(change_row),
+        )
+    }
+}
+
+fn group_row(group: &ServerGroup) -> Fields {
+    let ready = group
+        .servers
+        .iter()
+        .filter(|it| it.state() == ServerState::Ready && !it.unreachable);
+    let settings = group.settings.as_ref();
+    let failed = group.failed_starts.as_ref().map(|it| it.count);
+    vec![
+        ("SERVERGROUP", Cell::key(&group.name)),
+        ("KIND", Cell::key(json_name(group.kind()))),
+        ("NEED", Cell::number(group.need)),
+        ("SERVERS", Cell::number(group.servers.len())),
+        ("READY", Cell::number(ready.count())),
+        (
+            "MIN",
+            Cell::number(or_empty(settings.and_then(|it| it.min))),
+        ),
+        (
+            "MAX",
+            Cell::number(or_empty(settings.and_then(|it| it.max))),
+        ),
+        ("PARKED", Cell::number(group.parked_sessions)),
+        ("FAILEDSTARTS", Cell::number(or_empty(failed)).optional()),
+        ("WHY", Cell::text(&group.why).optional()),
+    ]
+}
+
+fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
+    let mut facts = vec![
+        ("server group", Cell::text(&group.name)),
+        ("kind", Cell::text(json_name(group.kind()))),
+        ("pools", Cell::text(group.pools.join(", "))),
+        ("need", Cell::text(format!("{}: {}", group.need, group.why))),
+    ];
+    if let Some(it) = &group.settings {
+        let slots = match it.slots() {
+            0 => "as scheduler.slots".to_owned(),
+            slots => slots.to_string(),
+        };
+        facts.extend([
+            ("parked sessions", Cell::text(group.parked_sessions)),
+            ("min", Cell::text(it.min())),
+            ("max", Cell::text(it.max())),
+            ("spare", Cell::text(it.spare())),
+            ("idle minutes", Cell::text(it.idle_minutes())),
+            ("max age hours", Cell::text(it.max_age_hours())),
+            ("slots", Cell::text(slots)),
+        ]);
+        facts.extend(
+            it.config
+                .iter()
+                .map(|(key, value)| ("config", Cell::text(format!("{key} = {value}")))),
+        );
+    }
+    if let Some(it) = &group.failed_starts {
+        let text = format!(
+            "{}, the last at {}: {}",
+            it.count,
+            utc_time(it.at_ms),
+            it.reason
+        );
+        facts.push(("failed starts", Cell::text(text)));
+    }
+    facts
+}
+
+fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
+    vec![
+        ("SERVER", Cell::key(&server.id)),
+        (
+            "STATE",
+            if server.unreachable {
+                state("unreachable")
+            } else {
+                state(server.state())
+            },
+        ),
+        ("SINCE", Cell::number(age(server.since_ms, now))),
+        ("SESSIONS", Cell::number(server.sessions)),
+        ("RUNNING", Cell::number(server.running)),
+        ("WAITING", Cell::number(server.waiting)),
+        ("REASON", Cell::text(&server.reason).optional()),
+    ]
+}
+
+/// What holds a server up, each with the server's id.
+fn notes(server: &Server) -> impl Iterator<Item = (&String, Cell)> {
+    let own = [
+        ("waits for", &server.waits_for),
+        ("will be replaced:", &server.outdated),
+    ];
+    let own = own.into_iter().filter(|(_, text)| !text.is_empty());
+    let own = own.map(|(what, text)| format!("{what} {text}"));
+    let pins = server.pinned_by.iter().map(|it| {
+        format!(
+            "is pinned by {}, which would lose {}: {}",
+            it.session_id, it.loses, it.reason
+        )
+    });
+    own.chain(pins).map(|it| (&server.id, Cell::text(it)))
+}
+
+fn change_row(change: &ServerGroupChange) -> Fields {
+    vec![
+        ("TIME", Cell::key(utc_time(change.at_ms))),
+        ("CHANGE", Cell::key(&change.action)),
+        ("SERVER", Cell::key(&change.server)),
+        ("NEED", Cell::number(change.need).optional()),
+        ("SERVERS", Cell::number(change.servers).optional()),
+        ("REASON", Cell::text(&change.reason)),
+    ]
+}

@@ -1,0 +1,149 @@
+//! `/server-groups`.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::{StatusCode, header};
+use libra_api::{Replacement, ServerGroup, ServerGroupList, ServerGroupSettings};
+use libra_service::OtherSettings;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::{Head, mark_if_stale};
+use crate::Api;
+use crate::extract::{JsonBody, NoBody, ServerGroupPath};
+use crate::problem::Problem;
+
+const OLD_NODE: &str = "A node still runs an older version of Libra";
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get, put, delete))
+        .routes(routes!(replace))
+}
+
+/// Lists the server groups, with their servers.
+#[utoipa::path(get, path = "/api/v1/server-groups", operation_id = "listServerGroups", tag = "server groups",
+    params(("stale" = Option<bool>, Query, description = super::STALE)),
+    responses((status = 200, description = "The server groups", body = ServerGroupList)))]
+pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
+    let mut query = head.read_query(&[]);
+    let stale = query.flag("stale");
+    query.finish()?;
+    let caller = head.caller(&api).with_stale_reads(stale);
+    let groups = api.service().server_groups(&caller).await?;
+    let server_groups = groups.into_iter().map(Into::into).collect();
+    let answer = Json(ServerGroupList { server_groups }).into_response();
+    Ok(mark_if_stale(&api, stale, answer))
+}
+
+/// Shows a server group.
+#[utoipa::path(get, path = "/api/v1/server-groups/{name}", operation_id = "getServerGroup", tag = "server groups",
+    params(
+        ("name" = String, Path, description = "The server group's name", example = "bi"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
+    ),
+    responses(
+        (status = 200, description = "The server group", body = ServerGroup),
+        (status = 404, description = "No such server group"),
+    ))]
+pub(crate) async fn get(
+    State(api): State<Api>,
+    ServerGroupPath(name): ServerGroupPath,
+    head: Head,
+) -> Result<Response, Problem> {
+    let mut query = head.read_query(&[]);
+    let stale = query.flag("stale");
+    query.finish()?;
+    let caller = head.caller(&api).with_stale_reads(stale);
+    let group = ServerGroup::from(api.service().server_group(&caller, &name).await?);
+    Ok(mark_if_stale(&api, stale, Json(group).into_response()))
+}
+
+/// Creates a server group, or replaces all its settings.
+///
+/// Servers with another `config` are replaced. With settings, `default` launches its servers instead of using fixed ones.
+#[utoipa::path(put, path = "/api/v1/server-groups/{name}", operation_id = "putServerGroup", tag = "server groups",
+    params(("name" = String, Path, description = "The server group's name", example = "bi")),
+    request_body = ServerGroupSettings,
+    responses(
+        (status = 200, description = "The server group as it is now", body = ServerGroup),
+        (status = 201, description = "Created", body = ServerGroup,
+            headers(("Location" = String, description = "Its URL"))),
+        (status = 409, description = OLD_NODE),
+    ))]
+pub(crate) async fn put(
+    State(api): State<Api>,
+    ServerGroupPath(name): ServerGroupPath,
+    head: Head,
+    body: JsonBody<ServerGroupSettings>,
+) -> Result<Response, Problem> {
+    head.query(&[]).finish()?;
+    let (caller, given) = (head.caller(&api), body.value.into());
+    let outcome = api
+        .service()
+        .put_server_group(&caller, &name, &given, OtherSettings::Reset)
+        .await?;
+    let group = Json(ServerGroup::from(outcome.group));
+    if outcome.created {
+        let location = [(header::LOCATION, format!("/api/v1/server-groups/{name}"))];
+        Ok((StatusCode::CREATED, location, group).into_response())
+    } else {
+        Ok(group.into_response())
+    }
+}
+
+/// Has the shared and spare servers of a group replaced. The answer does not wait for that.
+#[utoipa::path(post, path = "/api/v1/server-groups/{name}/replace", operation_id = "replaceServers",
+    tag = "server groups",
+    params(
+        ("name" = String, Path, description = "The server group's name", example = "bi"),
+        ("force" = Option<bool>, Query, description =
+            "Sessions leave the old servers even if they lose something, and streaming queries are cancelled"),
+    ),
+    responses(
+        (status = 200, description = "The servers will be replaced, if there are any", body = Replacement),
+        (status = 404, description = "No such server group"),
+        (status = 409, description = OLD_NODE),
+    ))]
+pub(crate) async fn replace(
+    State(api): State<Api>,
+    ServerGroupPath(name): ServerGroupPath,
+    head: Head,
+    _: NoBody,
+) -> Result<Response, Problem> {
+    let mut query = head.query(&["force"]);
+    let force = query.flag("force");
+    query.finish()?;
+    let caller = head.caller(&api);
+    let (group, changed) = api.service().replace_servers(&caller, &name, force).await?;
+    Ok(Json(Replacement {
+        changed,
+        server_group: group.into(),
+    })
+    .into_response())
+}
+
+/// Deletes a server group, closes its sessions and ends its servers.
+///
+/// `default` only loses its settings, and follows `spark.remote` or `spark.launch` again.
+#[utoipa::path(delete, path = "/api/v1/server-groups/{name}", operation_id = "deleteServerGroup",
+    tag = "server groups",
+    params(("name" = String, Path, description = "The server group's name", example = "bi")),
+    responses(
+        (status = 204, description = "Deleted"),
+        (status = 404, description = "No such server group"),
+        (status = 409, description = "A pool names the group, it has statements, or a node is too old"),
+    ))]
+pub(crate) async fn delete(
+    State(api): State<Api>,
+    ServerGroupPath(name): ServerGroupPath,
+    head: Head,
+    _: NoBody,
+) -> Result<Response, Problem> {
+    head.query(&[]).finish()?;
+    let caller = head.caller(&api);
+    api.service().remove_server_group(&caller, &name).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}

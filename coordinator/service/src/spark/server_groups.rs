@@ -1,0 +1,411 @@
+//! Use cases: read and change server groups.
+//!
+//! **Invariant:** an answer contains nothing of a server's launch or driver, which have tokens, and no secret of a setting.
+
+use std::collections::BTreeSet;
+
+use libra_config::Config;
+use libra_config::server_groups::{HOUR_MS, MINUTE_MS, check, defaults, has_shared_folder, set};
+use libra_proto::admin::{self, ServerGroup, ServerGroupKind};
+use libra_proto::registry::{
+    PutServerGroup, RejectionCode, RemoveServerGroup, ReplaceServers, ServerGroupSettings,
+    ServerRecord, ServerState, applied, command,
+};
+use libra_proto::secrets::{REDACTED, redact, redact_conf, redact_setting};
+use libra_proto::types::{SERVER_GROUPS_LEVEL, ServerGroupName, parked_endpoint};
+use libra_raft::registry::Registry;
+
+use crate::sessions::losses::blocked_sessions;
+use crate::{
+    BackgroundService, Caller, Endpoints, ErrorCode, FieldError, GroupLoad, Service, ServiceError,
+    refused, settings_of_group,
+};
+
+/// What happens to the settings of a group that a request does not name.
+#[derive(Debug, Clone, Copy)]
+pub enum OtherSettings<'a> {
+    /// They get their defaults.
+    Reset,
+    /// They stay, except for these keys of `config`.
+    KeepExcept(&'a [String]),
+}
+
+/// A server group after a request, and what the request has done.
+#[derive(Debug, Clone)]
+pub struct GroupOutcome {
+    pub group: ServerGroup,
+    pub created: bool,
+    pub changed: bool,
+}
+
+impl Service {
+    /// Returns all server groups: `default`, then the others by name.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
+    pub async fn server_groups(&self, caller: &Caller) -> Result<Vec<ServerGroup>, ServiceError> {
+        caller.may_observe()?;
+        self.catch_up(caller).await?;
+        Ok(self.groups_where(|_| true))
+    }
+
+    /// Returns one server group.
+    ///
+    /// # Errors
+    /// As [`Self::server_groups`], and when there is no such group.
+    pub async fn server_group(
+        &self,
+        caller: &Caller,
+        name: &ServerGroupName,
+    ) -> Result<ServerGroup, ServiceError> {
+        caller.may_observe()?;
+        self.catch_up(caller).await?;
+        self.group_here(name)
+    }
+
+    /// Creates a server group, or changes its settings. Calls that keep the other settings do not undo each other.
+    ///
+    /// # Errors
+    /// When a value is not allowed, a node is too old, or there is no leader.
+    pub async fn put_server_group(
+        &self,
+        caller: &Caller,
+        name: &ServerGroupName,
+        given: &admin::ServerGroupSettings,
+        others: OtherSettings<'_>,
+    ) -> Result<GroupOutcome, ServiceError> {
+        loop {
+            self.prepare_group_change(caller).await?;
+            let config = self.config();
+            let (present, revision, exists) = self.view(|registry| {
+                (
+                    settings_of_group(registry, &config, name.as_str()),
+                    registry
+                        .server_group(name.as_str())
+                        .map_or(0, |it| it.revision),
+                    registry.server_group_names().any(|it| it == name.as_str()),
+                )
+            });
+            // Without a revision the settings come from `spark.launch`. Its limits do not fit shared servers.
+            let present = present.filter(|_| revision != 0 || given.exclusive != Some(false));
+            let wanted = apply_change(present.as_ref(), given, others)?;
+            if revision != 0
+                && present
+                    .as_ref()
+                    .is_some_and(|it| it.exclusive != wanted.exclusive)
+            {
+                let allowed = format!(
+                    "{}, as the group was created; to change it, remove the group first",
+                    !wanted.exclusive
+                );
+                return Err(ServiceError::invalid(
+                    "exclusive",
+                    wanted.exclusive.to_string(),
+                    allowed,
+                ));
+            }
+            check(&config, &wanted)
+                .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
+            let mut changed = false;
+            if present.as_ref() != Some(&wanted) {
+                let put = PutServerGroup {
+                    name: name.to_string(),
+                    settings: Some(wanted),
+                    from_file: false,
+                    revision,
+                };
+                match self
+                    .try_propose(caller, command::Kind::PutServerGroup(put))
+                    .await?
+                {
+                    Ok(applied) => changed = has_changed(&applied),
+                    // Another change came first.
+                    Err(rejection) if rejection.code() == RejectionCode::StaleServer => continue,
+                    Err(rejection) => return Err(refused(&rejection)),
+                }
+            }
+            return Ok(GroupOutcome {
+                group: self.group_here(name)?,
+                created: changed && !exists,
+                changed,
+            });
+        }
+    }
+
+    /// Has the shared and spare servers of a group replaced, and does not wait for that. With `force`, sessions leave
+    /// even if they lose something. Returns the group, and whether the call has changed anything.
+    ///
+    /// # Errors
+    /// When there is no such group, a node is too old, or there is no leader.
+    pub async fn replace_servers(
+        &self,
+        caller: &Caller,
+        name: &ServerGroupName,
+        force: bool,
+    ) -> Result<(ServerGroup, bool), ServiceError> {
+        self.prepare_group_change(caller).await?;
+        self.group_here(name)?;
+        let replace = ReplaceServers {
+            server_group: name.to_string(),
+            force,
+        };
+        let applied = self
+            .propose(caller, command::Kind::ReplaceServers(replace))
+            .await?;
+        Ok((self.group_here(name)?, has_changed(&applied)))
+    }
+
+    /// Removes a server group, and closes its sessions. `default` only loses its settings. Returns false if it had none.
+    ///
+    /// # Errors
+    /// When there is no such group, a pool or a statement uses it, a node is too old, or there is no leader.
+    pub async fn remove_server_group(
+        &self,
+        caller: &Caller,
+        name: &ServerGroupName,
+    ) -> Result<bool, ServiceError> {
+        self.prepare_group_change(caller).await?;
+        self.group_here(name)?;
+        let remove = RemoveServerGroup {
+            name: name.to_string(),
+        };
+        let applied = self
+            .propose(caller, command::Kind::RemoveServerGroup(remove))
+            .await?;
+        Ok(has_changed(&applied))
+    }
+
+    async fn prepare_group_change(&self, caller: &Caller) -> Result<(), ServiceError> {
+        caller.may_administer()?;
+        self.read_index(caller).await?;
+        let level = self.view(Registry::feature_level);
+        if level >= SERVER_GROUPS_LEVEL {
+            return Ok(());
+        }
+        let message = format!(
+            "server groups cannot be changed until all nodes run this version of Libra: they need feature level \
+             {SERVER_GROUPS_LEVEL}, and the cluster has {level}"
+        );
+        Err(ServiceError::new(ErrorCode::FeatureLevel, message).with("level", level))
+    }
+
+    fn group_here(&self, name: &ServerGroupName) -> Result<ServerGroup, ServiceError> {
+        self.groups_where(|it| it == name.as_str())
+            .pop()
+            .ok_or_else(|| {
+                let message = format!("there is no server group `{name}`");
+                ServiceError::new(ErrorCode::ServerGroupNotFound, message)
+                    .with("server_group", name)
+            })
+    }
+
+    fn groups_where(&self, matches: impl Fn(&str) -> bool) -> Vec<ServerGroup> {
+        let (config, now_ms) = (self.config(), self.now_ms());
+        self.view(|registry| {
+            let reader = Reader {
+                registry,
+                config: &config,
+                endpoints: &self.options().endpoints,
+                now_ms,
+            };
+            let names = registry.server_group_names().filter(|it| matches(it));
+            names.map(|it| reader.group(it)).collect()
+        })
+    }
+}
+
+impl BackgroundService {
+    /// All server groups, from this node's copy of the registry.
+    pub fn server_groups_here(&self) -> Vec<ServerGroup> {
+        self.groups_where(|_| true)
+    }
+}
+
+fn has_changed(applied: &applied::Result) -> bool {
+    matches!(applied, applied::Result::Done(done) if done.changed)
+}
+
+/// Returns the settings after a request. The error names all invalid values.
+fn apply_change(
+    present: Option<&ServerGroupSettings>,
+    given: &admin::ServerGroupSettings,
+    others: OtherSettings<'_>,
+) -> Result<ServerGroupSettings, ServiceError> {
+    let (mut settings, mut errors) = (defaults(), Vec::new());
+    if let (Some(present), OtherSettings::KeepExcept(removed)) = (present, others) {
+        settings.clone_from(present);
+        settings.conf.retain(|key, _| !removed.contains(key));
+    }
+    let values = [
+        ("min", given.min.map(|it| it.to_string())),
+        ("max", given.max.map(|it| it.to_string())),
+        ("spare", given.spare.map(|it| it.to_string())),
+        ("idleMinutes", given.idle_minutes.map(|it| it.to_string())),
+        ("maxAgeHours", given.max_age_hours.map(|it| it.to_string())),
+        ("slots", given.slots.map(|it| it.to_string())),
+        ("exclusive", given.exclusive.map(|it| it.to_string())),
+    ];
+    let values = values
+        .iter()
+        .filter_map(|(field, value)| Some(((*field).to_owned(), value.as_ref()?)));
+    let conf = given.config.iter().map(|(key, value)| {
+        // A client that sends back what it was shown means the stored value.
+        let stored = present.and_then(|it| it.conf.get(key));
+        let stored = stored.filter(|it| redact_setting(key, it) == **value);
+        (format!("config.{key}"), stored.unwrap_or(value))
+    });
+    for (field, value) in values.chain(conf) {
+        if value.contains(REDACTED) {
+            errors.push(FieldError::new(
+                field,
+                value,
+                "the value with its secret, or exactly what the group shows",
+            ));
+        } else if let Err(allowed) = set(&mut settings, &field, value) {
+            errors.push(FieldError::new(field, value, allowed));
+        }
+    }
+    if errors.is_empty() {
+        Ok(settings)
+    } else {
+        Err(ServiceError::invalid_fields(errors))
+    }
+}
+
+struct Reader<'a> {
+    registry: &'a Registry,
+    config: &'a Config,
+    endpoints: &'a Endpoints,
+    now_ms: u64,
+}
+
+impl Reader<'_> {
+    fn group(&self, name: &str) -> ServerGroup {
+        let registry = self.registry;
+        let settings = settings_of_group(registry, self.config, name);
+        let kind = match &settings {
+            None => ServerGroupKind::Fixed,
+            Some(it) if it.exclusive => ServerGroupKind::Exclusive,
+            Some(_) => ServerGroupKind::Elastic,
+        };
+        let mut servers: Vec<_> = registry.servers().filter(|it| it.group() == name).collect();
+        // The registry keeps the servers of `spark.remote` after launched ones have taken their place.
+        servers
+            .retain(|it| !it.is_fixed() || settings.is_none() || registry.is_server_in_use(&it.id));
+        // So bi-9 comes before bi-10.
+        servers.sort_by_key(|it| it.id.len());
+        let (need, why) = if kind == ServerGroupKind::Exclusive {
+            let taken = servers.iter().filter(|it| !it.session_id.is_empty());
+            (
+                taken.count() as u32,
+                "each session has a server of its own".to_owned(),
+            )
+        } else {
+            let load = GroupLoad::read(registry, self.config, self.endpoints, name, self.now_ms);
+            let need = load.group.need();
+            (need.servers, need.to_string())
+        };
+        let pools = registry.pools().filter(|it| it.group() == name);
+        ServerGroup {
+            name: name.to_owned(),
+            kind: kind.into(),
+            settings: settings.as_ref().map(shown_settings),
+            pools: pools.map(|it| it.name.clone()).collect(),
+            need,
+            why,
+            servers: servers.iter().map(|it| self.server(it)).collect(),
+            parked_sessions: registry.live_sessions_at(&parked_endpoint(name)).count() as u64,
+            lacks_shared_catalog: settings.is_none() && self.lack_shared_catalog(&servers),
+            lacks_shared_folder: settings
+                .is_some_and(|it| !it.exclusive && !has_shared_folder(self.config, &it.conf)),
+            ..self.history(name).unwrap_or_default()
+        }
+    }
+
+    /// The fields of a group that describe its past.
+    fn history(&self, name: &str) -> Option<ServerGroup> {
+        let record = self.registry.server_group(name)?;
+        let changes = record.changes.iter().map(|it| admin::ServerGroupChange {
+            at_ms: it.at_ms,
+            action: it.action().label(),
+            server: it.server.clone(),
+            reason: redact(&it.reason).into_owned(),
+            need: it.need,
+            servers: it.servers,
+        });
+        let samples = record.samples.iter().map(|it| admin::ServerGroupSample {
+            at_ms: it.at_ms,
+            need: it.need,
+            servers: it.servers,
+        });
+        Some(ServerGroup {
+            failed_starts: record.failed_starts.as_ref().map(|it| admin::FailedStarts {
+                count: it.count,
+                at_ms: it.at_ms,
+                reason: redact(&it.reason).into_owned(),
+                lacked_room: it.lacked_room,
+            }),
+            changes: changes.collect(),
+            samples: samples.collect(),
+            ..ServerGroup::default()
+        })
+    }
+
+    /// Servers that are down report no catalog, so they do not count.
+    fn lack_shared_catalog(&self, servers: &[&ServerRecord]) -> bool {
+        let working = servers
+            .iter()
+            .filter(|it| it.takes_sessions() && self.endpoints.is_up(&it.id) == Some(true));
+        let catalogs: BTreeSet<_> = working
+            .map(|it| self.endpoints.catalog(&it.id).ok_or(&it.id))
+            .collect();
+        catalogs.len() > 1
+    }
+
+    fn server(&self, record: &ServerRecord) -> admin::Server {
+        let (registry, endpoint) = (self.registry, record.endpoint());
+        let state = match record.state() {
+            ServerState::Ending => admin::ServerState::Ending,
+            _ if registry.is_being_emptied(record) => admin::ServerState::Draining,
+            ServerState::Unspecified | ServerState::Starting => admin::ServerState::Starting,
+            // An exclusive server with a session works, whether it has warmed up or not.
+            ServerState::Ready if record.warm || !record.session_id.is_empty() => {
+                admin::ServerState::Ready
+            }
+            ServerState::Ready => admin::ServerState::Warming,
+        };
+        let reason = match (record.is_ending(), record.session_id.as_str()) {
+            (true, _) => &record.end_reason,
+            (false, "") => &record.reason,
+            (false, session) => &format!("it belongs to the session {session}"),
+        };
+        let waits_for = GroupLoad::lacks_room(record, self.now_ms).then(|| record.waits_for());
+        let demand = registry.demand(&endpoint);
+        admin::Server {
+            id: record.id.clone(),
+            state: state.into(),
+            since_ms: record.since_ms.max(record.changed_at_ms),
+            reason: redact(reason).into_owned(),
+            sessions: registry.live_sessions_at(&endpoint).count() as u64,
+            running: demand.taken,
+            waiting: demand.pools.iter().map(|it| it.eligible).sum(),
+            outdated: record.outdated_reason.clone(),
+            waits_for: redact(waits_for.unwrap_or_default()).into_owned(),
+            unreachable: !record.is_ending() && self.endpoints.is_up(&endpoint) == Some(false),
+            pinned_by: blocked_sessions(registry, self.config, &endpoint),
+        }
+    }
+}
+
+fn shown_settings(settings: &ServerGroupSettings) -> admin::ServerGroupSettings {
+    admin::ServerGroupSettings {
+        min: Some(settings.min.into()),
+        max: Some(settings.max.into()),
+        spare: Some(settings.spare.into()),
+        idle_minutes: Some(settings.idle_ms as f64 / MINUTE_MS as f64),
+        max_age_hours: Some(settings.max_age_ms as f64 / HOUR_MS as f64),
+        slots: Some(settings.slots.into()),
+        exclusive: Some(settings.exclusive),
+        config: redact_conf(&settings.conf),
+    }
+}

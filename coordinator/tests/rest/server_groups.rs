@@ -1,0 +1,299 @@
+//! Server groups in REST and in the console. The tests play the leader and the drivers.
+
+use libra_config::Config;
+use libra_proto::admin::ServerGroupSettings;
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{
+    Driver, Mode, PlaceSession, ScaleServerGroup, ServerAction, ServerRecord, ServerState,
+};
+use libra_proto::secrets::REDACTED;
+use libra_proto::types::SERVER_GROUPS_LEVEL;
+use libra_rest::HttpOptions;
+use libra_service::{OtherSettings, end_failed_server, put_server};
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::rest::console::{page, send};
+use crate::rest::node::TestNode;
+
+const BI: &str = "/api/v1/server-groups/bi";
+const POOL: &str = "/api/v1/pools/interactive";
+
+fn launching() -> Config {
+    let mut config = Config::default();
+    config.session.mode = Mode::Isolated;
+    config.spark.launch.master = Some("local[1]".to_owned());
+    config.spark.catalog.metastore = Some("thrift://127.0.0.1:1".to_owned());
+    config
+}
+
+/// Starts a node with the group `bi`.
+async fn node_with(settings: &str) -> TestNode {
+    let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), launching()).await;
+    let made = node.client.put(BI, settings).await;
+    assert_eq!(made.status, 201, "{}", made.text());
+    assert_eq!(made.header("location"), BI);
+    node
+}
+
+async fn launch(node: &TestNode) -> ServerRecord {
+    node.propose(Kind::ScaleServerGroup(ScaleServerGroup {
+        server_group: "bi".to_owned(),
+        revision: 1,
+        action: ServerAction::Started.into(),
+        reason: "Ann waits".to_owned(),
+        need: 1,
+        ..ScaleServerGroup::default()
+    }))
+    .await;
+    node.service
+        .view(|it| it.launched_in("bi").last().unwrap().clone())
+}
+
+#[tokio::test]
+async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
+    let config = json!({ "spark.a.password": "hunter2", "spark.url": "https://ann:hunter2@a/" });
+    let node =
+        node_with(&json!({ "max": 2, "idleMinutes": 0.5, "config": config }).to_string()).await;
+    let client = &node.client;
+    for shown in [
+        client.get("/api/v1/server-groups").await,
+        page(client, "/servers").await,
+    ] {
+        let text = shown.text();
+        assert!(
+            text.contains("spark.url") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
+    let mut settings = client.get(BI).await.json["settings"].take();
+    assert_eq!(settings["idleMinutes"], 0.5);
+    settings["max"] = json!(3);
+    assert_eq!(
+        client.put(BI, &settings.to_string()).await.json["settings"],
+        settings
+    );
+    assert_eq!(
+        node.service
+            .view(|it| json!(it.group_settings("bi").unwrap().conf)),
+        config
+    );
+
+    settings["config"]["spark.url"] = json!(format!("https://ann:{REDACTED}@b/"));
+    let refused = client.put(BI, &settings.to_string()).await;
+    assert_eq!(refused.json["errors"][0]["field"], "config.spark.url");
+
+    let replaced = client.put(BI, r#"{"slots": 5}"#).await;
+    assert_eq!(replaced.status, 200);
+    let expected = json!({
+        "min": 0, "max": 4, "spare": 0, "idleMinutes": 10.0, "maxAgeHours": 24.0, "slots": 5,
+        "exclusive": false, "config": {}
+    });
+    assert_eq!(replaced.json["settings"], expected);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_refusal_names_field_and_value() {
+    let node = node_with("{}").await;
+    for (body, field, value) in [
+        (r#"{"max": 0}"#, "max", "0"),
+        (r#"{"min": 5}"#, "min", "5"),
+        (r#"{"idleMinutes": -1}"#, "idleMinutes", "-1"),
+        (r#"{"exclusive": true}"#, "exclusive", "true"),
+        (r#"{"config": {"memory": "8g"}}"#, "config.memory", "8g"),
+        (
+            r#"{"config": {"password": "a"}}"#,
+            "config.password",
+            REDACTED,
+        ),
+    ] {
+        let refused = node.client.put(BI, body).await;
+        refused.assert_problem(400, "invalid-request");
+        let error = &refused.json["errors"][0];
+        assert_eq!([&error["field"], &error["value"]], [field, value]);
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn changes_at_the_same_time_do_not_undo_each_other() {
+    let node = node_with("{}").await;
+    let (caller, name) = (node.service.caller(Instant::now()), "bi".parse().unwrap());
+    let changes = ["spark.a", "spark.b", "spark.c"].map(|key| ServerGroupSettings {
+        config: [(key.to_owned(), "1".to_owned())].into(),
+        ..ServerGroupSettings::default()
+    });
+    let calls = changes.iter().map(|it| {
+        node.service
+            .put_server_group(&caller, &name, it, OtherSettings::KeepExcept(&[]))
+    });
+    futures::future::try_join_all(calls).await.unwrap();
+    let expected = json!({ "spark.a": "1", "spark.b": "1", "spark.c": "1" });
+    assert_eq!(
+        node.client.get(BI).await.json["settings"]["config"],
+        expected
+    );
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_default_group_follows_the_old_keys_while_it_has_no_settings() {
+    let node = node_with("{}").await;
+    let (client, path) = (&node.client, "/api/v1/server-groups/default");
+    assert_eq!(client.get(path).await.json["kind"], "exclusive");
+    assert_eq!(client.put(path, "{}").await.json["kind"], "elastic");
+    assert_eq!(client.delete(path).await.status, 204);
+    assert_eq!(client.get(path).await.json["kind"], "exclusive");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn during_an_upgrade_groups_can_be_read_but_not_changed() {
+    let node = TestNode::start_at_level(
+        Mode::Shared,
+        HttpOptions::default(),
+        launching(),
+        SERVER_GROUPS_LEVEL - 1,
+    )
+    .await;
+    let client = &node.client;
+    let listed = client.get("/api/v1/server-groups").await.json;
+    assert_eq!(listed["serverGroups"][0]["kind"], "fixed");
+    let replace = "/api/v1/server-groups/default/replace";
+    for refused in [
+        client.put(BI, "{}").await,
+        client.delete(BI).await,
+        client.post(replace, "").await,
+    ] {
+        refused.assert_problem(409, "feature-level");
+        assert!(refused.text().contains("until all nodes run this version"));
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
+    let node = node_with("{}").await;
+    let client = &node.client;
+    let mut body =
+        json!({ "weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "etl" });
+    let refused = client.put("/api/v1/pools/new", &body.to_string()).await;
+    refused.assert_problem(400, "invalid-request");
+    assert_eq!(
+        refused.json["errors"][0]["allowed"],
+        json!(["default", "bi"])
+    );
+
+    send(client, "/pools/interactive", "serverGroup=bi", &[]).await;
+    assert!(
+        page(client, "/pools")
+            .await
+            .text()
+            .contains("<option selected>bi")
+    );
+    // Clients that do not know server groups must not move a pool.
+    body.as_object_mut().unwrap().remove("serverGroup");
+    assert_eq!(
+        client.put(POOL, &body.to_string()).await.json["serverGroup"],
+        "bi"
+    );
+    client
+        .delete(BI)
+        .await
+        .assert_problem(409, "server-group-in-use");
+
+    client.patch(POOL, r#"{"serverGroup": "default"}"#).await;
+    let stored = node.service.view(|it| it.pool("interactive").cloned());
+    assert_eq!(stored.unwrap().server_group, "", "as older nodes have it");
+    assert_eq!(client.delete(BI).await.status, 204);
+    client
+        .get(BI)
+        .await
+        .assert_problem(404, "server-group-not-found");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_group_shows_how_a_parked_session_gets_its_server() {
+    let node = node_with("{}").await;
+    let client = &node.client;
+    client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
+    let submit = r#"{"code": "SELECT 1", "pool": "interactive"}"#;
+    let queued = client
+        .post("/api/v1/sessions/ann/statements?wait=0", submit)
+        .await
+        .json;
+    assert_eq!(
+        queued["waitingFor"]["reason"], "server-starting",
+        "{queued}"
+    );
+    let session = client.get("/api/v1/sessions/ann").await.json;
+    assert_eq!(
+        json!([session["serverGroup"], session["parked"]]),
+        json!(["bi", true])
+    );
+    let group = client.get(BI).await.json;
+    assert_eq!([&group["need"], &group["parkedSessions"]], [1, 1]);
+
+    let failing = launch(&node).await;
+    node.propose(end_failed_server(
+        &failing,
+        "no login with password=hunter2",
+    ))
+    .await;
+    for path in [BI, "/api/v1/statements/job-1", "/servers", "/statements"] {
+        let shown = client.get_with(path, &[("accept", "text/html,*/*")]).await;
+        let text = shown.text();
+        assert!(
+            text.contains("no login") && !text.contains("hunter2"),
+            "{path}: {text}"
+        );
+    }
+
+    let server = launch(&node).await;
+    assert_eq!(client.get(BI).await.json["servers"][0]["state"], "starting");
+    let driver = Some(Driver {
+        token: "hunter2".to_owned(),
+        ..Driver::default()
+    });
+    node.propose(put_server(ServerRecord {
+        state: ServerState::Ready.into(),
+        warm: true,
+        driver,
+        ..server
+    }))
+    .await;
+    node.propose(Kind::PlaceSession(PlaceSession {
+        session_id: "ann".to_owned(),
+        epoch: session["epoch"].as_u64().unwrap(),
+        server: "bi-2".to_owned(),
+    }))
+    .await;
+    // No plug-in reports the state of this session, so it cannot move.
+    node.open_session("ann").await;
+    let group = client.get(BI).await;
+    assert!(!group.text().contains("hunter2") && !group.text().contains("failedStarts"));
+    let server = &group.json["servers"][0];
+    assert_eq!(
+        [&server["state"], &server["reason"]],
+        ["ready", "Ann waits"]
+    );
+    assert_eq!([&server["sessions"], &server["waiting"]], [1, 1]);
+    assert_eq!(server["pinnedBy"][0]["sessionId"], "ann");
+
+    for (query, changed) in [("", true), ("", false), ("?force=true", true)] {
+        let replaced = client.post(&format!("{BI}/replace{query}"), "").await.json;
+        assert_eq!(replaced["changed"], changed, "{query}: {replaced}");
+    }
+    let shown = page(client, "/servers").await;
+    for part in [
+        "<b>started bi-2</b>: Ann waits",
+        "/sessions/ann",
+        "will be replaced",
+        "<svg",
+    ] {
+        assert!(shown.text().contains(part), "{part}: {}", shown.text());
+    }
+    node.stop().await;
+}

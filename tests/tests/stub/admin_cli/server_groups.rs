@@ -1,0 +1,139 @@
+//! `libra admin server-groups`, and what doctor, events, log, audit and metrics say about a group.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use libra_tests::harness::{Libra, Submit, until};
+use libra_tests::scene::{TIME_LIMIT, stub};
+use serde_json::{Value, json};
+
+use super::doctor::doctor;
+use super::run_admin_at;
+
+/// Starts a node whose pool `reports` has the group `bi`, and whose `spark-submit` fails.
+async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
+    let [submit, pools, jar] = ["bin/spark-submit", "pools.xml", "a.jar"].map(|it| folder.join(it));
+    fs::create_dir(folder.join("bin"))?;
+    fs::write(
+        &submit,
+        "#!/bin/sh\necho 'Error: no login with password=hunter2' >&2\nexit 1",
+    )?;
+    fs::set_permissions(&submit, Permissions::from_mode(0o755))?;
+    fs::write(
+        &pools,
+        "<allocations><pool name='reports'><serverGroup>bi</serverGroup></pool></allocations>",
+    )?;
+    fs::write(&jar, "")?;
+    Libra::on(spark)
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.spark-home", folder.display())
+        .set("spark.launch.jar", jar.display())
+        .set("spark.catalog.metastore", "thrift://127.0.0.1:1")
+        .set("spark.catalog.warehouse", folder.display())
+        .set("spark.server-groups.bi.max", 1)
+        .set(
+            "spark.config.spark.scheduler.allocation.file",
+            pools.display(),
+        )
+        .set("libra.audit.file", folder.join("audit").display())
+        .start()
+        .await
+}
+
+/// Runs a command, and checks its exit code and a part of its output.
+async fn says(node: &Libra, line: &str, code: i32, part: &str) -> Result<()> {
+    let ended = run_admin_at(&format!("127.0.0.1:{}", node.grpc()), line)
+        .await?
+        .expect(code)?;
+    let text = ended.out + &ended.err;
+    ensure!(
+        text.contains(part) && !text.contains("hunter2"),
+        "{line}: {text}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<()> {
+    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), folder.path()).await?;
+    for (line, code, part) in [
+        ("set etl --max 2 --config spark.a=x=y", 0, "was created"),
+        ("set etl --config spark.password=hunter2", 0, "(redacted)"),
+        ("set etl --max 2", 0, "nothing has changed"),
+        ("set etl --remove-config spark.password", 0, "is set"),
+        ("set etl --idle-minutes 1.5", 0, "is set"),
+        ("set etl --min 3", 1, "at most max, which is 2"),
+        ("list", 0, "elastic"),
+        ("show default", 0, "sc://127.0.0.1"),
+        ("replace etl", 0, "nothing has changed"),
+        ("replace etl --force", 2, "--yes"),
+        ("remove default --yes", 0, "nothing has changed"),
+        ("remove bi --yes", 1, "reports"),
+    ] {
+        says(&node, &format!("server-groups {line}"), code, part).await?;
+    }
+    let at = format!("127.0.0.1:{}", node.grpc());
+    let shown = run_admin_at(&at, "server-groups show etl -o json").await?;
+    let expected = json!({
+        "min": 0, "max": 2, "spare": 0, "idleMinutes": 1.5, "maxAgeHours": 24.0, "slots": 0,
+        "exclusive": false, "config": { "spark.a": "x=y" }
+    });
+    assert_eq!(shown.json()?["settings"], expected);
+    says(&node, "pools set reports --server-group x", 1, "etl").await?;
+    says(&node, "pools set reports --server-group etl", 0, "etl").await?;
+    let metrics = async || node.api.get_as("/actuator/prometheus", "*/*").await;
+    ensure!(metrics().await?.text().contains(r#"server_group="bi""#));
+    says(&node, "server-groups remove bi --yes", 0, "was removed").await?;
+    ensure!(!metrics().await?.text().contains(r#"server_group="bi""#));
+    says(&node, "events --kind pool-changed", 0, "server group etl").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<()> {
+    const WHY: &str = "no login";
+    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), folder.path()).await?;
+    let said = doctor(&node).await?;
+    ensure!(said.contains("servers ok"), "{said}");
+
+    node.api
+        .submit("default", &Submit::sql("SELECT 1").pool("reports"))
+        .await?;
+    until("the start to fail", TIME_LIMIT, || async {
+        Ok(node.log()?.contains("server failed"))
+    })
+    .await?;
+    says(&node, "doctor", 1, WHY).await?;
+    says(&node, "server-groups show bi", 0, WHY).await?;
+    says(&node, "events --kind server-group-changed", 0, WHY).await?;
+    says(&node, "sessions list", 0, "parked").await?;
+    let metrics = node.api.get_as("/actuator/prometheus", "*/*").await?.text();
+    for name in ["needed_servers", "parked_sessions", "failed_starts"] {
+        let series = format!(r#"libra_server_group_{name}{{server_group="bi"}} "#);
+        let value = metrics.lines().find_map(|it| it.strip_prefix(&series));
+        ensure!(value.is_some_and(|it| it != "0"), "{name}: {value:?}");
+    }
+
+    says(&node, "server-groups set bi --max 3", 0, "is set").await?;
+    let audit = || fs::read_to_string(folder.path().join("audit"));
+    until("the audit to have the command", TIME_LIMIT, || async {
+        Ok(audit()?.contains("max 3"))
+    })
+    .await?;
+    let audit = audit()?;
+    let lines: Vec<_> = audit
+        .lines()
+        .filter(|it| it.contains("server-group-changed"))
+        .collect();
+    ensure!(lines.len() == 1, "only what people did: {audit}");
+    assert_eq!(
+        serde_json::from_str::<Value>(lines[0])?["change"]["action"],
+        "configured"
+    );
+    let log = node.log()?;
+    ensure!(log.contains(WHY) && !log.contains("hunter2"), "{log}");
+    Ok(())
+}
