@@ -4,13 +4,10 @@
 
 use std::time::Duration;
 
+use libra_launch::{Conf, runs_on_coordinator};
 use libra_proto::registry::{ApplicationRecord, ApplicationState, Launch};
 use libra_service::waits_for;
 
-use super::manager::{Conf, Progress};
-
-/// Maximum number of spark-submit processes on a node. A process that is itself a driver does not count.
-const MAX_SUBMITS: usize = 8;
 /// An application fails when this many of its drivers have died before they could run statements.
 const MAX_FAILURES: u32 = 10;
 /// An application is launched again if its driver has not reported to any node this long after the launch. The timeout
@@ -27,13 +24,11 @@ const MAX_REFUSED: Duration = Duration::from_secs(1);
 const MAX_UNREACHABLE: Duration = Duration::from_secs(60);
 /// How long a driver may take to end by itself. Then it is killed.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
-/// If an application must end before its driver's id is known, the node waits this long for spark-submit to print the
+/// If an application must end before its driver's id is known, the node waits this long for the launcher to return the
 /// id. The id is needed to kill the driver.
 const SUBMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the command that kills a driver may take.
-pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Prefix of the submission id of a driver that runs on a coordinator's machine. The process id follows the prefix.
-pub(super) const PROCESS: &str = "process ";
+const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a node observes of an application, besides the registry's record.
 #[derive(Debug, Default)]
@@ -50,10 +45,8 @@ pub(super) struct Observed {
     pub(super) has_launched_since_start: bool,
     /// Whether the node that has launched the application is up, and has not restarted since.
     pub(super) is_launcher_up: bool,
-    /// This node's spark-submit for the application, if it runs one.
+    /// The launch that this node watches, if any.
     pub(super) process: Option<Process>,
-    /// Number of other spark-submit processes on this node. A process that is itself a driver does not count.
-    pub(super) other_submits: usize,
     /// How long the driver's port has refused connections; `None` = it does not refuse them.
     pub(super) refused: Option<Duration>,
     /// For how long the driver's machine has not answered; `None` = it answers.
@@ -68,25 +61,32 @@ impl Observed {
     }
 }
 
-/// State of a spark-submit process.
+/// How far a driver has started.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    /// The id that the cluster manager has given to the driver; empty while unknown.
+    pub(super) submission: String,
+    /// The resource that the driver waits for; empty = none.
+    pub(super) waits_for: String,
+}
+
+/// State of a launch that this node has made.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Process {
-    /// Number of the launch to which the process belongs, see [`Launch::attempt`].
+    /// Number of the launch, see [`Launch::attempt`].
     pub(super) attempt: u32,
-    /// Whether the process is the driver itself, because the deploy mode is `client`.
+    /// Whether the driver runs on this machine. Then this node watches it until it ends.
     pub(super) is_driver: bool,
-    /// How the process has ended; `None` = it still runs.
+    /// How the launch has ended; `None` = it still runs.
     pub(super) exit: Option<Exit>,
     pub(super) progress: Progress,
     /// For how long the driver has had its resources without reporting to a coordinator.
     pub(super) unreported: Duration,
 }
 
-/// How a spark-submit process has ended.
+/// How a driver has ended, or why there is none.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Exit {
-    /// Exit code or signal, for the log.
-    pub(super) status: String,
     /// Whether Spark has refused to start the driver.
     pub(super) is_refusal: bool,
     /// Explanation from Spark's log.
@@ -110,11 +110,8 @@ pub(super) enum Act {
     Replace(&'static str),
     /// Run warm-up statements in a standby application.
     WarmUp,
-    /// Kill the driver with this process id on this machine. If the driver does not run, remove the application from
-    /// the registry.
-    KillProcess(u32),
-    /// Kill the driver with this process id on this machine, and always remove the application from the registry.
-    KillProcessAndForget(u32),
+    /// Try once to kill the driver with this id, and remove the application from the registry in any case.
+    KillAndForget(String),
     /// Make the cluster manager kill the driver with this id. Once the driver is gone, remove the application from the
     /// registry.
     Kill(String),
@@ -143,7 +140,7 @@ fn starting(application: &ApplicationRecord, observed: &Observed) -> Option<Act>
         return None;
     }
     let Some(launch) = launch else {
-        return start_launch(observed, 0);
+        return Some(start_launch(observed, 0));
     };
     let is_own = observed.has_launched_since_start;
     if !is_own && observed.is_launcher_up {
@@ -157,10 +154,10 @@ fn starting(application: &ApplicationRecord, observed: &Observed) -> Option<Act>
     if !is_driver_gone {
         return None;
     }
-    start_launch(observed, launch.failures)
+    Some(start_launch(observed, launch.failures))
 }
 
-/// Decides the next step for a starting application whose spark-submit process belongs to this node.
+/// Decides the next step for a starting application whose launch this node watches.
 fn launching(
     application: &ApplicationRecord,
     launch: &Launch,
@@ -173,7 +170,7 @@ fn launching(
         if is_refused || failures >= MAX_FAILURES {
             return Some(Act::Fail(exit.reason.clone()));
         }
-        return start_launch(observed, failures);
+        return Some(start_launch(observed, failures));
     }
     if process.unreported > REPORT_TIMEOUT {
         return Some(Act::FailUnreported);
@@ -186,12 +183,12 @@ fn launching(
     is_new.then(|| Act::Record(process.progress.clone()))
 }
 
-fn start_launch(observed: &Observed, failures: u32) -> Option<Act> {
+fn start_launch(observed: &Observed, failures: u32) -> Act {
     if !observed.has_master {
         let reason = "spark.launch.master is not set on the node that has the session";
-        return Some(Act::Fail(reason.to_owned()));
+        return Act::Fail(reason.to_owned());
     }
-    (observed.other_submits < MAX_SUBMITS).then_some(Act::Launch(failures))
+    Act::Launch(failures)
 }
 
 fn ready(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
@@ -228,14 +225,13 @@ fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
             return (!needs_process(application, observed)).then_some(Act::Forget);
         }
     }
-    let process_id = submission.strip_prefix(PROCESS);
-    if let Some(process_id) = process_id.and_then(|id| id.parse().ok()) {
+    if runs_on_coordinator(submission) {
         let is_late = observed.is_launcher && age > END_TIMEOUT;
         let is_machine_gone =
             observed.is_controller && !observed.is_launcher_up && age > MAX_UNREACHABLE;
         return match (is_late, is_machine_gone) {
-            (true, false) => Some(Act::KillProcess(process_id)),
-            (true, true) => Some(Act::KillProcessAndForget(process_id)),
+            (true, false) => Some(Act::Kill(submission.to_owned())),
+            (true, true) => Some(Act::KillAndForget(submission.to_owned())),
             (false, true) => Some(Act::Forget),
             (false, false) => None,
         };
@@ -254,8 +250,7 @@ fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
     must_kill.then(|| Act::Kill(submission.to_owned()))
 }
 
-/// Whether this node still needs its spark-submit process for an application. If not, the caller drops the process,
-/// which ends spark-submit, but never a driver.
+/// Whether this node must go on watching its launch of an application.
 pub(super) fn needs_process(application: &ApplicationRecord, observed: &Observed) -> bool {
     let Some(process) = &observed.process else {
         return false;
@@ -268,7 +263,7 @@ pub(super) fn needs_process(application: &ApplicationRecord, observed: &Observed
         }
         _ if process.is_driver => is_running,
         ApplicationState::Ready => false,
-        // Until the registry has the driver's id, the id is only in the output of this process.
+        // Until the registry has the driver's id, only this node knows it.
         ApplicationState::Ending => {
             let age = observed.time_since(application.since_ms);
             let may_print_id = is_running && age < SUBMISSION_TIMEOUT;
@@ -336,7 +331,6 @@ mod tests {
                 "age" => observed.now_ms = number * 1_000,
                 "other-controller" => observed.is_controller = false,
                 "no-master" => observed.has_master = false,
-                "others" => observed.other_submits = value.parse().unwrap(),
                 "launched-here" => observed.is_launcher = true,
                 "since-start" => observed.has_launched_since_start = true,
                 "launcher-up" => observed.is_launcher_up = true,
@@ -358,7 +352,6 @@ mod tests {
                     process.exit = Some(Exit {
                         is_refusal: name == "refusal",
                         reason: "why".to_owned(),
-                        ..Exit::default()
                     });
                 }
                 "new" | "submit" => {}
@@ -406,13 +399,11 @@ mod tests {
             ("the controller launches it", "new", launch(0)),
             ("other nodes do not", "new other-controller", None),
             ("there is no cluster", "new no-master", fail(NO_MASTER)),
-            ("few others start", "new others=7", launch(0)),
-            ("many others start", "new others=8", None),
             ("its launcher is up", "age=999 launcher-up", None),
             ("its launcher has just died", "age=15", None),
             ("no driver has reported since", "age=16", launch(0)),
             ("others leave it", "age=16 other-controller", None),
-            ("this node has no spark-submit", "since-start", launch(0)),
+            ("this node watches no launch", "since-start", launch(0)),
             ("a driver has reported", "age=99 driver", Some(Act::MeasureSilence)),
             ("it still reports", "driver silent=30", None),
             ("it is dead", "driver silent=31 failures=3", launch(3)),
@@ -423,7 +414,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn the_launcher_follows_its_spark_submit() {
+    fn the_launcher_follows_its_launch() {
         let rows = [
             ("it starts", "submit age=999 other-controller", None),
             ("it has an id", "submit prints-id=d-1", record("d-1", "")),
@@ -435,7 +426,6 @@ mod tests {
             ("the driver came and died", "submit refusal driver", launch(1)),
             ("the driver dies", "submit exit", launch(1)),
             ("the tenth driver dies", "submit exit failures=9", fail("why")),
-            ("many others start", "submit exit others=8", None),
             ("it was an older one", "submit exit old-launch", None),
         ];
         check(ApplicationState::Starting, &rows);
@@ -466,7 +456,7 @@ mod tests {
     #[test]
     #[rustfmt::skip]
     fn a_driver_that_does_not_end_is_killed() {
-        let (kill_process, kill_and_forget) = (Act::KillProcess(7), Act::KillProcessAndForget(7));
+        let (kill_process, kill_and_forget) = (Act::Kill("process 7".into()), Act::KillAndForget("process 7".into()));
         let rows = [
             // The driver runs on the machine of a coordinator.
             ("its process has ended", "submit is-driver exit", Some(Act::Forget)),
@@ -496,7 +486,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn a_spark_submit_is_dropped_when_it_is_of_no_more_use() {
+    fn a_launch_is_dropped_when_it_is_of_no_more_use() {
         use ApplicationState::{Ending, Ready, Starting};
         for (what, state, facts, is_needed) in [
             ("it starts a driver", Starting, "submit", true),

@@ -6,25 +6,15 @@
 //! on an old revision.
 //!
 //! - `controller` collects what this node observes, and carries out the next step. [`decide`] chooses the step.
-//! - `manager` has one file for each cluster manager.
-//! - [`command`] has the command lines and settings, [`attempt`] runs spark-submit, [`spark_log`] reads its output.
-//! - The functions that this crate exports launch the drivers of batches too, in `libra-batches`.
-//! - [`plugin_jar`] finds or builds the plug-in that drivers need. Drivers report to [`libra_service`].
+//! - [`libra_launch`] talks to the cluster manager. Drivers report to [`libra_service`].
+//!
+//! **Invariant:** the controller uses no file, process or socket of its own, so that it can run in a simulation.
 
-mod attempt;
-mod command;
 mod controller;
 mod decide;
-mod manager;
-mod plugin;
-mod spark_log;
 
+pub use controller::run;
 use libra_config::{Config, DeployMode};
-
-pub use attempt::{inherited_environment, kill_driver};
-pub use command::{driver_environment, jar};
-pub use controller::{certificates, new_secret, run};
-pub use plugin::plugin_jar;
 
 /// Warns if drivers run on this machine, but would end with Libra's container or service. `main_process` is the id of
 /// Libra's first process.

@@ -7,18 +7,17 @@ use std::time::Duration;
 
 use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::ports::RegistryPort as _;
+use libra_launch::DriverState;
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::{BatchId, PoolShare};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, NodeIdentity, RaftRegistry};
-use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
-use super::launch::Launcher;
-use super::target::{self, DriverState};
+use super::launch::Launches;
 
 /// Interval between two checks of all drivers.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -43,23 +42,15 @@ pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: N
     let Some(launch) = config.batch_launch() else {
         return std::future::pending().await;
     };
-    let target = match target::of(&launch, &config.node.data_dir.join("drivers")) {
-        Ok(target) => target,
-        Err(reason) => {
-            tracing::error!(reason, "cannot launch batches");
-            return std::future::pending().await;
-        }
-    };
-    let launcher = Arc::new(Launcher {
+    let launches = Arc::new(Launches {
         service,
         registry,
         identity,
+        launcher: libra_launch::for_batches(&config, &launch),
         launch,
-        target,
-        plugin: Mutex::default(),
     });
     let mut controller = Controller {
-        launcher,
+        launches,
         leads_since: None,
         drivers: BTreeMap::new(),
         machines: Vec::new(),
@@ -70,7 +61,7 @@ pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: N
 }
 
 struct Controller {
-    launcher: Arc<Launcher>,
+    launches: Arc<Launches>,
     /// When this node became the leader; `None` if it is not the leader.
     leads_since: Option<Instant>,
     /// What this process knows of the drivers of unfinished batches.
@@ -101,8 +92,8 @@ impl Watched {
 
 impl Controller {
     async fn watch(&mut self) {
-        let mut changes = self.launcher.service.batch_changes();
-        let leadership = self.launcher.registry.leadership();
+        let mut changes = self.launches.service.batch_changes();
+        let leadership = self.launches.registry.leadership();
         let mut clock = libra_actors::every(INTERVAL);
         loop {
             let is_tick = tokio::select! {
@@ -119,7 +110,8 @@ impl Controller {
             }
             if self.leads_since.is_none() {
                 self.leads_since = Some(Instant::now());
-                tokio::spawn(prepare(Arc::clone(&self.launcher)));
+                let launcher = Arc::clone(&self.launches.launcher);
+                tokio::spawn(async move { launcher.maintain().await });
             }
             self.clean_up();
             self.ask_for_machines().await;
@@ -138,7 +130,7 @@ impl Controller {
             .cleaned_at
             .is_none_or(|at| at.elapsed() >= CLEAN_UP_INTERVAL)
         {
-            tokio::spawn(forget_leftovers(Arc::clone(&self.launcher)));
+            tokio::spawn(forget_leftovers(Arc::clone(&self.launches)));
             self.cleaned_at = Some(Instant::now());
         }
     }
@@ -150,11 +142,11 @@ impl Controller {
             .is_none_or(|at| at.elapsed() >= MACHINES_INTERVAL);
         if is_due
             && self
-                .launcher
+                .launches
                 .registry
                 .view(|it| it.live_batches().next().is_some())
         {
-            let machines = timeout(MACHINES_TIMEOUT, self.launcher.target.machines()).await;
+            let machines = timeout(MACHINES_TIMEOUT, self.launches.launcher.machines()).await;
             self.machines = machines.unwrap_or_else(|_| std::mem::take(&mut self.machines));
             self.machines_asked_at = Some(Instant::now());
         }
@@ -169,10 +161,10 @@ impl Controller {
             .map(|(id, _)| *id)
             .collect();
         let room = MAX_SUBMISSIONS.saturating_sub(submitting.len());
-        let config = self.launcher.service.config();
+        let config = self.launches.service.config();
         let order = SchedulingOrder::from(config.spark.scheduler_mode);
-        let defaults = [&self.launcher.launch.conf, &config.spark.conf];
-        let next = self.launcher.registry.view(|registry| {
+        let defaults = [&self.launches.launch.conf, &config.spark.conf];
+        let next = self.launches.registry.view(|registry| {
             let launched = registry.launched_batches();
             let free = registry.max_launched_batches().saturating_sub(launched);
             let free = u32::try_from(free.min(room as u64)).unwrap_or_default();
@@ -206,7 +198,7 @@ impl Controller {
 
     fn launch(&mut self, batch: Arc<BatchRecord>) {
         let id = BatchId(batch.batch);
-        let task = tokio::spawn(Arc::clone(&self.launcher).launch(batch));
+        let task = tokio::spawn(Arc::clone(&self.launches).launch(batch));
         let driver = Watched {
             submission: Some(task),
             ..Watched::default()
@@ -216,7 +208,7 @@ impl Controller {
 
     /// Checks all drivers.
     async fn look(&mut self) {
-        let launched: BTreeSet<BatchId> = self.launcher.registry.view(|registry| {
+        let launched: BTreeSet<BatchId> = self.launches.registry.view(|registry| {
             let live = registry.live_batches();
             let launched = live.filter(|batch| batch.state() != BatchState::Queued);
             launched.map(|batch| BatchId(batch.batch)).collect()
@@ -227,7 +219,7 @@ impl Controller {
         for id in launched {
             // In this order, the record has all that a finished submission has written.
             let is_submitting = self.drivers.get(&id).is_some_and(Watched::is_submitting);
-            let Some(batch) = self.launcher.registry.view(|it| it.batch(id).cloned()) else {
+            let Some(batch) = self.launches.registry.view(|it| it.batch(id).cloned()) else {
                 continue;
             };
             let observed = self.observe(&batch, is_submitting).await;
@@ -247,10 +239,10 @@ impl Controller {
             !launched.contains(id) && !driver.is_submitting()
         });
         for (id, _) in ended {
-            let record = self.launcher.registry.view(|it| it.batch(id).cloned());
+            let record = self.launches.registry.view(|it| it.batch(id).cloned());
             match record {
-                Some(batch) if batch.driver.is_some() => forget(&self.launcher, &batch),
-                Some(batch) => kill(&self.launcher, &batch),
+                Some(batch) if batch.driver.is_some() => forget(&self.launches, &batch),
+                Some(batch) => kill(&self.launches, &batch),
                 None => {}
             }
         }
@@ -267,8 +259,8 @@ impl Controller {
             driver.runs_since = runs.then(|| driver.runs_since.unwrap_or_else(Instant::now));
             driver.state = state;
         }
-        let now_ms = self.launcher.service.now_ms();
-        let reported = self.launcher.service.last_batch_report(id);
+        let now_ms = self.launches.service.now_ms();
+        let reported = self.launches.service.last_batch_report(id);
         let silent_since = reported.max(self.leads_since);
         let elapsed = |since: Option<Instant>| since.map_or(Duration::ZERO, |it| it.elapsed());
         // The registry knows of an admission before this node has noted the driver's first report.
@@ -278,7 +270,7 @@ impl Controller {
         Observed {
             now_ms,
             is_submitting,
-            is_own_launch: launch.boot_id == self.launcher.identity.boot_id(),
+            is_own_launch: launch.boot_id == self.launches.identity.boot_id(),
             driver: driver.state.clone(),
             was_asked: was_asked && driver.question.is_none(),
             runs_for: elapsed(driver.runs_since),
@@ -296,8 +288,9 @@ impl Controller {
         if !is_due || driver.question.is_some() {
             return false;
         }
-        let launcher = Arc::clone(&self.launcher);
-        let question = async move { launcher.target.state(&launch.submission).await };
+        let launches = Arc::clone(&self.launches);
+        let id = BatchId(batch.batch).to_string();
+        let question = async move { launches.launcher.state(&id, &launch.submission).await };
         driver.question = Some(AbortOnDropHandle::new(tokio::spawn(question)));
         driver.asked_at = Some(Instant::now());
         true
@@ -309,7 +302,7 @@ impl Controller {
         match act {
             Act::Launch => {
                 tracing::info!(batch = %id, attempt = launch.attempt, "launching the driver of a batch again");
-                forget(&self.launcher, &batch);
+                forget(&self.launches, &batch);
                 self.launch(batch);
             }
             Act::RecordWait(waits_for) => {
@@ -317,49 +310,42 @@ impl Controller {
                     waits_for,
                     ..launch
                 };
-                self.launcher.record(&batch, &launch).await;
+                self.launches.record(&batch, &launch).await;
             }
-            Act::Kill => kill(&self.launcher, &batch),
-            Act::Fail(reason) => self.launcher.fail(&batch, launch.attempt, &reason).await,
+            Act::Kill => kill(&self.launches, &batch),
+            Act::Fail(reason) => self.launches.fail(&batch, launch.attempt, &reason).await,
             Act::Lose(reason) => {
                 tracing::warn!(batch = %id, reason, "the driver of a batch is lost");
-                self.launcher.service.end_lost_batch(id, &reason).await;
+                self.launches.service.end_lost_batch(id, &reason).await;
             }
         }
-    }
-}
-
-/// Builds the plug-in before the first batch needs it.
-async fn prepare(launcher: Arc<Launcher>) {
-    let config = launcher.service.config();
-    if launcher.launch.jar.is_none()
-        && let Err(reason) = launcher.plugin(&config).await
-    {
-        tracing::error!(reason, "cannot launch batches");
     }
 }
 
 /// Removes the drivers of ended batches. Such a driver is left if a request is lost, or a leader dies right after the end.
-async fn forget_leftovers(launcher: Arc<Launcher>) {
-    for driver in launcher.target.list_drivers().await {
-        let batch = launcher.registry.view(|it| it.batch(driver.batch).cloned());
+async fn forget_leftovers(launches: Arc<Launches>) {
+    for driver in launches.launcher.list_drivers().await {
+        let batch = launches
+            .registry
+            .view(|it| it.batch(driver.id.parse().ok()?).cloned());
         if decide::is_leftover(&driver, batch.as_deref()) {
-            launcher.target.forget(&driver.submission).await;
+            launches.launcher.forget(&driver.submission).await;
         }
     }
 }
 
-fn kill(launcher: &Arc<Launcher>, batch: &BatchRecord) {
+fn kill(launches: &Arc<Launches>, batch: &BatchRecord) {
     if let Some(submission) = submission_of(batch) {
-        let launcher = Arc::clone(launcher);
-        tokio::spawn(async move { launcher.target.kill(&submission).await });
+        let launches = Arc::clone(launches);
+        let id = BatchId(batch.batch).to_string();
+        tokio::spawn(async move { launches.launcher.kill(&id, &submission).await });
     }
 }
 
-fn forget(launcher: &Arc<Launcher>, batch: &BatchRecord) {
+fn forget(launches: &Arc<Launches>, batch: &BatchRecord) {
     if let Some(submission) = submission_of(batch) {
-        let launcher = Arc::clone(launcher);
-        tokio::spawn(async move { launcher.target.forget(&submission).await });
+        let launches = Arc::clone(launches);
+        tokio::spawn(async move { launches.launcher.forget(&submission).await });
     }
 }
 

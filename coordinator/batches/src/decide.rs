@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use libra_actors::fair::allocate::assignments;
 use libra_actors::fair::model::{Candidate, Contender, SchedulingOrder};
+use libra_launch::{DriverState, ListedDriver, mebibytes};
 use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
 use libra_proto::types::{BatchId, JobId, PoolShare};
 use libra_service::batch_application_id;
-
-use super::target::{DriverState, ListedDriver, mebibytes};
 
 /// If another node has launched a batch and no driver asks for admission within this time, the batch is launched again.
 /// The wait is needed because that node may have submitted a driver without being able to record the submission.
@@ -108,7 +107,9 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         None => return None,
         // Its machine may be dead. A second driver does no harm, because only one is admitted.
         Some(DriverState::OutOfSight) => return (age > ADMISSION_TIMEOUT).then_some(Act::Launch),
-        Some(DriverState::Ended(reason) | DriverState::Gone(reason)) => {
+        Some(
+            DriverState::Ended(reason) | DriverState::Failed(reason) | DriverState::Gone(reason),
+        ) => {
             return Some(if launch.attempt < MAX_LAUNCHES {
                 Act::Launch
             } else {
@@ -140,7 +141,7 @@ fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         Some(DriverState::Gone(reason)) => {
             (silence > LAST_REPORT_TIMEOUT).then(|| Act::Lose(reason.clone()))
         }
-        Some(DriverState::Ended(reason)) => {
+        Some(DriverState::Ended(reason) | DriverState::Failed(reason)) => {
             (silence > REPORT_TIMEOUT || is_stop_overdue).then(|| Act::Lose(reason.clone()))
         }
         Some(DriverState::Waiting(_) | DriverState::Running) => {

@@ -5,12 +5,11 @@
 //! step: the registry admits only one driver for a batch, and the driver asks before the program starts.
 //!
 //! - [`decide`] has the rules: which batch is next, and what follows from the state of a driver.
-//! - `launch` launches one driver. `target` has one file for each place where drivers run.
+//! - `launch` launches one driver. [`libra_launch`] talks to the cluster manager.
 //! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`. It reports to [`libra_service`].
 
 mod controller;
 mod decide;
 mod launch;
-mod target;
 
 pub use controller::run;

@@ -38,7 +38,7 @@ pub enum DeployMode {
     Client,
 }
 
-/// The kind of cluster on which applications run. The crate `libra-applications` has the code for each kind.
+/// The kind of cluster on which applications run. The crate `libra-launch` has the code for each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manager {
     Local,

@@ -13,6 +13,7 @@ use futures::future::{BoxFuture, FutureExt};
 use libra_actors::Dial;
 use libra_config::{Address, Config, Port};
 use libra_front::tls::{self, Connections, Tls, UnauthenticatedConnections};
+use libra_launch::Launcher;
 use libra_raft::store::backend::StorageBackend;
 use libra_raft::{Dialer, DirLock, Node, Options, StartError};
 use libra_service::PortState;
@@ -34,6 +35,8 @@ pub struct Environment {
     pub to_spark: Dial,
     /// Checks whether a Spark server's port accepts connections.
     pub port_probe: PortProbe,
+    /// Starts and kills the drivers of Spark servers. `None` = the cluster manager of `spark.launch` does that.
+    pub launcher: Option<Arc<dyn Launcher>>,
     /// Lock of the registry's folder. `None` = the registry locks the folder when it starts.
     pub lock: Option<DirLock>,
     /// The simulated disk for the registry's log. `None` = the log is on the real disk, in sled in the data directory.
@@ -83,6 +86,7 @@ impl Environment {
             to_nodes: tls::to_nodes(tls.clone()),
             to_spark: Dial::TCP,
             port_probe: probe_tcp_port,
+            launcher: None,
             lock: Some(lock),
             disk: None,
         })

@@ -9,6 +9,7 @@ use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
 use libra_config::Config;
 use libra_front::Front;
+use libra_launch::Launcher;
 use libra_raft::{Handle, Node};
 use libra_service::{BackgroundService, Endpoints, NodeIdentity, ProcessInfo, RaftRegistry};
 use libra_storage::history::{self, History};
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Environment, RunError, options};
 use crate::adapters::{RegisteredNodes, RenewalContext};
-use crate::background::{self, BackgroundTasks, EventLog, Probes};
+use crate::background::{self, BackgroundTasks, EventLog, PortProbe, Probes};
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
@@ -38,6 +39,8 @@ pub(super) struct Parts {
     history: History,
     peer_identity: PeerIdentity,
     spark: Arc<SparkMetrics>,
+    launcher: Arc<dyn Launcher>,
+    port_probe: PortProbe,
 }
 
 impl Parts {
@@ -90,6 +93,7 @@ impl Parts {
         let peers = Peers::new(options, RegisteredNodes::new(raft.clone()));
         results.set_peers(peers.clone());
         results.set_replica_registry(Arc::new(registry.clone()));
+        let launcher = environment.launcher.clone();
         let parts = Self {
             raft,
             registry,
@@ -103,6 +107,8 @@ impl Parts {
             history,
             peer_identity,
             spark,
+            launcher: launcher.unwrap_or_else(|| libra_launch::for_servers(config)),
+            port_probe: environment.port_probe,
         };
         Ok((parts, conf))
     }
@@ -238,9 +244,10 @@ impl Parts {
             "batches",
             libra_batches::run(service.clone(), registry.clone(), identity.clone()),
         );
+        let (launcher, probe) = (Arc::clone(&self.launcher), self.port_probe);
         tasks.spawn(
             "applications",
-            libra_applications::run(service, registry, identity, client),
+            libra_applications::run(service, registry, identity, client, launcher, probe),
         );
         tasks
     }

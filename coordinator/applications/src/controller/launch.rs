@@ -1,45 +1,43 @@
-//! Starts spark-submit for an application.
+//! Launches the driver of a server.
 
-use std::path::PathBuf;
+use std::sync::Arc;
 
 use libra_actors::ports::RegistryPort as _;
-use libra_config::Config;
-use libra_proto::registry::command::Kind as Change;
-use libra_proto::registry::{ApplicationRecord, Launch};
-use libra_service::{end_failed_application, plugin, put_application};
-use sha2::{Digest as _, Sha256};
-use uuid::Uuid;
+use libra_config::{Config, Manager, STOP_SETTINGS};
+use libra_launch::{Conf, LaunchSpec, new_secret};
+use libra_proto::registry::{ApplicationRecord, Launch, SchedulingMode};
+use libra_service::put_application;
 
 use super::Controller;
-use crate::attempt::Attempt;
-use crate::command::{self, LaunchSpec};
+use super::attempt::Attempt;
+
+const JAVA_OPTIONS: &str = "spark.driver.extraJavaOptions";
+/// Java options of every driver:
+/// - `--add-opens`: spark-submit sets these options only for drivers on its own machine. Without `java.nio` and
+///   `sun.nio.ch`, commands that return rows fail. With `java.util`, the plug-in's class `Application` can set the
+///   Python interpreter for user-defined functions.
+/// - `ExitOnOutOfMemoryError` ends a driver that is out of memory. Otherwise it would keep running without answering.
+const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \
+     --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED -XX:+ExitOnOutOfMemoryError";
 
 impl Controller {
-    /// Launches an application. `failures` is the number of its drivers that have died during startup. If the
-    /// application cannot be launched, returns the change that ends it.
+    /// Launches a server. `failures` is the number of its drivers that have died during startup.
     pub(super) async fn launch(
         &mut self,
         config: &Config,
         application: &ApplicationRecord,
         failures: u32,
-    ) -> Option<Change> {
-        let spark_home = &config.spark.launch.spark_home;
-        let jar = match &config.spark.launch.jar {
-            Some(_) => PathBuf::new(),
-            None => match crate::plugin_jar(&self.folder, spark_home).await {
-                Ok(jar) => jar,
-                Err(reason) => return Some(end_failed_application(application, &reason)),
-            },
-        };
-        let secret = new_secret();
+    ) {
+        let (secret, secret_hash) = new_secret();
         let before = application.launch.as_ref();
+        let attempt = before.map_or(0, |it| it.attempt).saturating_add(1);
         let launch = Launch {
-            attempt: before.map_or(0, |it| it.attempt).saturating_add(1),
+            attempt,
             failures,
             node_id: self.registry.node_id().0,
             boot_id: self.identity.boot_id(),
             at_ms: self.service.now_ms(),
-            secret_hash: Sha256::digest(&secret).to_vec(),
+            secret_hash,
             ..Launch::default()
         };
         let application = ApplicationRecord {
@@ -47,57 +45,80 @@ impl Controller {
             driver: None,
             ..application.clone()
         };
-        // Before spark-submit starts, the registry must show that a driver may exist.
+        // Before the submission, the registry must show that a driver may exist.
         if !self.propose(put_application(application.clone())).await {
-            return None;
+            return;
         }
-        let coordinators = self.service.rest_urls(self.registry.node_id().0);
-        let own = coordinators.first().cloned().unwrap_or_default();
-        let certificates = certificates(config);
-        let jar_url = format!("{own}{}", plugin::JAR_PATH);
-        let spec = LaunchSpec {
-            config,
-            application: &application,
-            secret: &secret,
-            certificates: &certificates,
-            coordinators: &coordinators,
-            jar: &command::jar(&config.spark.launch, &jar, &jar_url),
+        let (id, session_id) = (application.id, application.session_id);
+        tracing::info!(
+            application = id,
+            session_id,
+            attempt,
+            "launching a Spark application"
+        );
+        let name = match session_id.as_str() {
+            "" => "libra standby".to_owned(),
+            session => format!("libra {session}"),
         };
-        match Attempt::start(&self.folder, &spec) {
-            Ok(attempt) => {
-                tracing::info!(
-                    application = application.id,
-                    session_id = application.session_id,
-                    attempt = attempt.process.attempt,
-                    "launching a Spark application"
-                );
-                self.has_files.insert(application.id.clone());
-                self.attempts.insert(application.id, attempt);
-                None
-            }
-            Err(error) => {
-                let home = spark_home.display();
-                let reason = format!("cannot run bin/spark-submit of {home}: {error}");
-                Some(end_failed_application(&application, &reason))
-            }
-        }
+        let spec = LaunchSpec {
+            id: id.clone(),
+            attempt,
+            secret,
+            coordinators: self.service.rest_urls(self.registry.node_id().0),
+            conf: server_conf(config, name, application.conf),
+        };
+        let attempt = Attempt::start(Arc::clone(&self.launcher), spec, Arc::clone(&self.exits));
+        self.attempts.insert(id, attempt);
     }
 }
 
-/// A random text that proves to coordinators that Libra has launched a driver.
-pub fn new_secret() -> String {
-    format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
+/// All Spark settings of a server. `own` are the settings in its record, and `name` is its default name in Spark.
+fn server_conf(config: &Config, name: String, mut own: Conf) -> Conf {
+    own.entry("spark.app.name".to_owned()).or_insert(name);
+    let spark = &config.spark;
+    let mode = match spark.scheduler_mode {
+        SchedulingMode::Fifo => "FIFO",
+        SchedulingMode::Fair | SchedulingMode::Unspecified => "FAIR",
+    };
+    let mut conf = spark.catalog.conf();
+    conf.extend(spark.launch.conf_of_application(&spark.conf, &own));
+    conf.entry("spark.scheduler.mode".to_owned())
+        .or_insert_with(|| mode.to_owned());
+    for (key, value) in STOP_SETTINGS {
+        conf.entry(key.to_owned())
+            .or_insert_with(|| value.to_owned());
+    }
+    spark.launch.apply_limits(&mut conf);
+    let options = conf.entry(JAVA_OPTIONS.to_owned()).or_default();
+    *options = format!("{OWN_JAVA_OPTIONS} {options}")
+        .trim_end()
+        .to_owned();
+    if let Some(Manager::Standalone | Manager::LocalCluster) = spark.launch.manager() {
+        spark.launch.limit_cores(&mut conf);
+    }
+    conf.retain(|_, value| !value.is_empty());
+    conf
 }
 
-/// The CAs that a driver must trust to reach this cluster's REST port. Empty if Java's default CAs are enough.
-pub fn certificates(config: &Config) -> String {
-    let tls = &config.tls;
-    // If there is a separate certificate for connections between nodes, the certificate of the REST port is from a
-    // public CA, which Java trusts.
-    let ca = tls
-        .node_ca
-        .as_ref()
-        .filter(|_| tls.node_certificate.is_none());
-    ca.and_then(|ca| std::fs::read_to_string(ca).ok())
-        .unwrap_or_default()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[rustfmt::skip]
+    fn sparks_own_cluster_manager_is_asked_for_the_cores_of_all_executors() {
+        for (master, key, value, cores) in [
+            ("spark://m:1", "spark.executor.cores", "2", Some("6")),
+            ("spark://m:1", "spark.cores.max", "9", Some("9")),
+            ("spark://m:1", "spark.dynamicAllocation.enabled", "true", None),
+            ("local-cluster[2,1,1024]", "spark.executor.memory", "1g", Some("3")),
+            ("yarn", "spark.executor.cores", "2", None),
+        ] {
+            let mut config = Config::default();
+            config.spark.launch.master = Some(master.to_owned());
+            config.spark.launch.conf.insert("spark.executor.instances".to_owned(), "3".to_owned());
+            let conf = server_conf(&config, String::new(), [(key.to_owned(), value.to_owned())].into());
+            assert_eq!(conf.get("spark.cores.max").map(String::as_str), cores, "{master} {key}");
+        }
+    }
 }

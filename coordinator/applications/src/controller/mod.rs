@@ -1,34 +1,31 @@
 //! Looks after applications: collects what this node observes, asks [`decide`] for the next step, and carries it out.
 
-mod kill;
+mod attempt;
 mod launch;
 mod standby;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use kill::Killing;
-pub use launch::{certificates, new_secret};
+use attempt::Attempt;
+use futures::future::{BoxFuture, join_all};
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_actors::spark::ClientOptions;
 use libra_config::Config;
+use libra_launch::Launcher;
 use libra_proto::registry::command::Kind as Change;
 use libra_proto::registry::{ApplicationRecord, ApplicationState, Driver, RemoveApplication};
 use libra_proto::types::SessionId;
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, NodeIdentity, RaftRegistry, end_failed_application, end_lost_application,
-    plugin, put_application,
+    BackgroundService, NodeIdentity, PortState, RaftRegistry, end_failed_application,
+    end_lost_application, put_application,
 };
-use tokio::net::TcpStream;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::attempt::{self, Attempt};
 use super::decide::{self, Act, Observed, REPORT_TIMEOUT};
 
 /// Interval between two checks of all applications.
@@ -37,16 +34,23 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Checks whether a port of a host accepts connections.
+type PortProbe = fn(String, u16) -> BoxFuture<'static, PortState>;
+
 /// Looks after the applications whose controller is this node. Never returns.
 pub async fn run(
     service: BackgroundService,
     registry: RaftRegistry,
     identity: NodeIdentity,
     client: ClientOptions,
+    launcher: Arc<dyn Launcher>,
+    port_probe: PortProbe,
 ) {
     let launches = service.config().spark.launch.master.is_some();
     let mut controller = Controller {
-        folder: plugin::folder(&service.config()),
+        launcher: Arc::clone(&launcher),
+        port_probe,
+        exits: Arc::default(),
         service,
         registry,
         identity,
@@ -56,18 +60,15 @@ pub async fn run(
         killings: BTreeMap::new(),
         warming: BTreeMap::new(),
         missing_since: None,
-        has_files: BTreeSet::new(),
+        submissions: BTreeSet::new(),
     };
-    if controller.service.config().launches() {
-        controller.prepare().await;
-    }
+    let _maintenance = launches
+        .then(|| AbortOnDropHandle::new(tokio::spawn(async move { launcher.maintain().await })));
     let mut clock = libra_actors::every(if launches { INTERVAL } else { IDLE_INTERVAL });
-    // SIGCHLD starts a check as soon as a driver on this machine dies. So its session does not wait for the next tick.
-    let mut exits = launches.then(|| signal(SignalKind::child()).ok()).flatten();
     loop {
         tokio::select! {
             _ = clock.tick() => {}
-            Some(()) = async { exits.as_mut()?.recv().await } => {}
+            () = controller.exits.notified() => {}
         }
         controller.look().await;
     }
@@ -79,16 +80,19 @@ struct Controller {
     registry: RaftRegistry,
     identity: NodeIdentity,
     client: ClientOptions,
-    folder: PathBuf,
-    /// The spark-submit processes of this node.
+    launcher: Arc<dyn Launcher>,
+    port_probe: PortProbe,
+    /// Starts a check as soon as a driver has ended. So its sessions do not wait for the next tick.
+    exits: Arc<Notify>,
+    /// The launches that this node watches.
     attempts: BTreeMap<String, Attempt>,
     contacts: BTreeMap<String, Contact>,
-    killings: BTreeMap<String, Killing>,
+    killings: BTreeMap<String, AbortOnDropHandle<()>>,
     warming: BTreeMap<String, AbortOnDropHandle<()>>,
     /// When the number of standby applications fell below the wanted number; `None` = there are enough.
     missing_since: Option<Instant>,
-    /// Applications that may have files in `folder`.
-    has_files: BTreeSet<String>,
+    /// The submission ids that the registry had at the last check.
+    submissions: BTreeSet<String>,
 }
 
 /// What this node has observed of its contact with a driver that it looks after.
@@ -107,25 +111,6 @@ struct Application {
 }
 
 impl Controller {
-    /// Builds the plug-in before the first session needs it, and finds the files of earlier launches.
-    async fn prepare(&mut self) {
-        if let Err(error) = std::fs::create_dir_all(&self.folder) {
-            tracing::error!(%error, folder = %self.folder.display(), "cannot launch applications");
-            return;
-        }
-        let files = std::fs::read_dir(&self.folder);
-        let files = files.into_iter().flatten().flatten();
-        let names = files.filter_map(|file| file.file_name().into_string().ok());
-        let names = names.filter_map(|name| name.strip_suffix(".log").map(str::to_owned));
-        self.has_files = names.collect();
-        let launch = &self.service.config().spark.launch;
-        if launch.jar.is_none()
-            && let Err(reason) = crate::plugin_jar(&self.folder, &launch.spark_home).await
-        {
-            tracing::error!(reason, "cannot launch applications");
-        }
-    }
-
     async fn look(&mut self) {
         let config = self.service.config();
         let is_leader = self.registry.leadership().borrow().is_some();
@@ -139,6 +124,7 @@ impl Controller {
             applications.collect()
         });
         self.forget_others(&all);
+        self.forget_drivers(&all);
         self.probe_ports(&all).await;
         for application in &all {
             let observed = self.observe(&config, application);
@@ -165,12 +151,6 @@ impl Controller {
         let exists = |id: &str| known.contains_key(id);
         self.attempts.retain(|id, _| exists(id));
         self.killings.retain(|id, _| exists(id));
-        self.has_files.retain(|id| {
-            if !exists(id) {
-                attempt::clean_up(&self.folder, id);
-            }
-            exists(id)
-        });
         // The warm-up ends when a session takes the application, because it would slow the session's statements.
         let stands_by = |id: &str| {
             let mut records = all.iter().map(|it| &it.record);
@@ -182,21 +162,36 @@ impl Controller {
             .retain(|id, _| known.get(id.as_str()) == Some(&true));
     }
 
+    /// Removes the cluster manager's records of drivers that the registry no longer names. Every node does this, so that
+    /// the death of one node leaves nothing behind.
+    fn forget_drivers(&mut self, all: &[Application]) {
+        let launches = all.iter().filter_map(|it| it.record.launch.as_ref());
+        let named = launches.map(|it| it.submission.clone()).collect();
+        for submission in std::mem::replace(&mut self.submissions, named) {
+            if !submission.is_empty() && !self.submissions.contains(&submission) {
+                let launcher = Arc::clone(&self.launcher);
+                tokio::spawn(async move { launcher.forget(&submission).await });
+            }
+        }
+    }
+
     /// Tries to connect to each driver that this node looks after, and records when the connections began to fail.
     async fn probe_ports(&mut self, all: &[Application]) {
         let controlled = all.iter().filter(|application| application.is_controller);
+        let probe = self.port_probe;
         let probes = controlled.filter_map(|application| {
             let record = &application.record;
             let driver = record.driver.as_ref().filter(|driver| driver.port != 0)?;
-            Some(async move { (&record.id, is_open(driver).await) })
+            Some(async move { (&record.id, port_state(probe, driver).await) })
         });
         let now = Instant::now();
-        for (id, is_open) in join_all(probes).await {
+        for (id, state) in join_all(probes).await {
             let contact = self.contacts.entry(id.clone()).or_default();
             contact.since.get_or_insert_with(Instant::now);
             let (refused, unreachable) = (contact.refused_since, contact.unreachable_since);
-            contact.refused_since = (is_open == Some(false)).then(|| refused.unwrap_or(now));
-            contact.unreachable_since = is_open.is_none().then(|| unreachable.unwrap_or(now));
+            contact.refused_since = (state == PortState::Refused).then(|| refused.unwrap_or(now));
+            contact.unreachable_since =
+                (state == PortState::Unreachable).then(|| unreachable.unwrap_or(now));
         }
     }
 
@@ -205,11 +200,7 @@ impl Controller {
         let launch = record.launch.clone().unwrap_or_default();
         let is_launcher = launch.node_id == self.registry.node_id().0;
         let attempt = self.attempts.get_mut(&record.id);
-        let process = attempt.map(|it| it.observe(&config.spark.launch, record.driver.is_some()));
-        let others = self.attempts.iter().filter(|(id, attempt)| {
-            let process = &attempt.process;
-            !process.is_driver && (**id != record.id || process.attempt != launch.attempt)
-        });
+        let process = attempt.map(|it| it.observe(record.driver.is_some()));
         let contact = self.contacts.get(&record.id);
         let elapsed = |since: Option<Instant>| since.map(|since| since.elapsed());
         let reported = self.service.last_driver_report(&record.id);
@@ -221,14 +212,13 @@ impl Controller {
             has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
             is_launcher_up: self.registry.is_up(launch.node_id, &launch.boot_id),
             process,
-            other_submits: others.count(),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
             silence: elapsed(contact.and_then(|contact| reported.max(contact.since))),
         }
     }
 
-    /// Drops a spark-submit process that is no longer needed, and keeps the log of a driver short.
+    /// Stops watching a launch that is over, and stops submitting the driver of a server that must end.
     fn tend_process(&mut self, application: &ApplicationRecord, observed: &Observed) {
         let id = &application.id;
         let state = application.state();
@@ -236,14 +226,18 @@ impl Controller {
             let process = observed.process.as_ref();
             let exit = process.and_then(|process| process.exit.as_ref());
             if let Some(exit) = exit.filter(|_| state == ApplicationState::Starting) {
-                tracing::warn!(application = id, session_id = application.session_id, status = %exit.status,
-                    reason = exit.reason, "a Spark application did not start");
+                tracing::warn!(
+                    application = id,
+                    session_id = application.session_id,
+                    reason = exit.reason,
+                    "a Spark application did not start"
+                );
             }
             self.attempts.remove(id);
-        } else if state == ApplicationState::Ready
+        } else if state == ApplicationState::Ending
             && let Some(attempt) = self.attempts.get(id)
         {
-            attempt.keep_log_short();
+            attempt.unwanted.cancel();
         }
     }
 
@@ -256,7 +250,10 @@ impl Controller {
     ) -> Option<Change> {
         let id = &application.id;
         let is_gone = match act {
-            Act::Launch(failures) => return self.launch(config, application, failures).await,
+            Act::Launch(failures) => {
+                self.launch(config, application, failures).await;
+                return None;
+            }
             Act::Record(progress) => {
                 let mut application = application.clone();
                 let launch = application.launch.get_or_insert_default();
@@ -297,14 +294,15 @@ impl Controller {
                 self.warm_up(id);
                 return None;
             }
-            Act::KillProcess(process_id) => !attempt::kill_driver(process_id, id),
-            Act::KillProcessAndForget(process_id) => {
-                attempt::kill_driver(process_id, id);
+            Act::KillAndForget(submission) => {
+                self.launcher.kill(id, &submission).await;
                 true
             }
             Act::Kill(submission) => {
-                let killing = self.killings.entry(id.clone()).or_default();
-                killing.has_killed(config, submission).await
+                let kill = attempt::kill(Arc::clone(&self.launcher), id.clone(), submission);
+                let start = || AbortOnDropHandle::new(tokio::spawn(kill));
+                let killing = self.killings.entry(id.clone()).or_insert_with(start);
+                killing.is_finished()
             }
             Act::Forget => true,
         };
@@ -335,12 +333,8 @@ fn session_owner(registry: &Registry, application: &ApplicationRecord) -> Option
     registry.session(&session).map(|session| session.owner_node)
 }
 
-/// Whether the driver's port accepts connections; `None` if its machine does not answer.
-async fn is_open(driver: &Driver) -> Option<bool> {
+async fn port_state(probe: PortProbe, driver: &Driver) -> PortState {
     let port = u16::try_from(driver.port).unwrap_or_default();
-    let connection = TcpStream::connect((driver.host.as_str(), port));
-    match timeout(CONNECT_TIMEOUT, connection).await.ok()? {
-        Ok(_) => Some(true),
-        Err(error) => (error.kind() == ErrorKind::ConnectionRefused).then_some(false),
-    }
+    let state = timeout(CONNECT_TIMEOUT, probe(driver.host.clone(), port)).await;
+    state.unwrap_or(PortState::Unreachable)
 }

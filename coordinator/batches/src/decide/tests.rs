@@ -121,7 +121,7 @@ fn only_drivers_of_ended_batches_of_this_cluster_are_leftovers() {
     let (ended, _) = case(BatchState::Cancelled, "");
     let driver = ListedDriver {
         submission: "pod".to_owned(),
-        batch: BatchId(ended.batch),
+        id: BatchId(ended.batch).to_string(),
         application: batch_application_id(&ended),
     };
     assert!(is_leftover(&driver, Some(&ended)));

@@ -29,6 +29,7 @@ pub(crate) async fn run(world: World, id: u64) -> turmoil::Result {
         to_nodes: Arc::new(net::channel),
         to_spark: Dial::with(net::channel),
         port_probe: net::probe_port,
+        launcher: None,
         lock: None,
         disk: Some(SimulatedDisk {
             log: world.log(id)?,

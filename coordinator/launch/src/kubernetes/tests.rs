@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use libra_config::{Config, Launch};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
@@ -24,20 +25,24 @@ fn conf(lines: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-fn spec(settings: &str) -> LaunchSpec {
-    LaunchSpec {
-        batch: "batch-7".to_owned(),
-        attempt: 2,
-        tag: "0a1b2c3d".to_owned(),
+fn batch(settings: &str) -> Driver {
+    Driver {
+        spec: LaunchSpec {
+            id: "batch-7".to_owned(),
+            attempt: 2,
+            secret: "s".to_owned(),
+            coordinators: Vec::new(),
+            conf: conf(&format!(".container.image=spark:4\n{settings}")),
+        },
+        program: Program::Batch,
+        jar: JAR_IN_IMAGE.to_owned(),
+        arguments: vec!["batch-7".to_owned(), "http://a:1,http://b:2".to_owned()],
         environment: conf("SPARK_LIBRA_SECRET=s"),
-        coordinators: vec!["http://a:1".to_owned(), "http://b:2".to_owned()],
-        jar: "local:///opt/libra/libra-spark-pools.jar".to_owned(),
-        conf: conf(&format!(".container.image=spark:4\n{settings}")),
     }
 }
 
 fn driver(settings: &str) -> Result<Value, String> {
-    pod::of_driver(&spec(settings), &Templates::default())
+    pod::of_driver(&batch(settings), &Templates::default())
 }
 
 /// Answers one request with each status, as if the pod ran or the quota were full. Returns the first line of each request.
@@ -75,13 +80,16 @@ async fn a_pod_is_created_once_and_only_if_an_executor_fits_beside_it() {
         listener,
         &[403, 404, 201, 201, 409, 409, 403, 200, 200],
     ));
-    let (target, spec) = (Kubernetes::new(&launch).unwrap(), spec(""));
+    let (target, spec) = (
+        crate::for_batches(&Config::default(), &launch),
+        batch("").spec,
+    );
     let waits_for = format!("room for the driver and an executor: {NO_ROOM}");
     assert_eq!(
         target.submit(&spec).await,
         Err(SubmitError::NotYet(waits_for))
     );
-    let name = "libra-batch-7-2-0a1b2c3d";
+    let name = "libra-batch-7-2-043a7187";
     for _ in 0..3 {
         assert_eq!(target.submit(&spec).await.as_deref(), Ok(name));
     }
@@ -137,8 +145,8 @@ fn a_pod_has_the_memory_that_spark_would_give_it_and_some_for_the_watcher() {
         );
     }
     let spec =
-        spec("spark.executor.memory=8g\nspark.executor.cores=4\nspark.executor.pyspark.memory=1g");
-    let both = pod::with_executor(&driver("").unwrap(), &spec).unwrap();
+        batch("spark.executor.memory=8g\nspark.executor.cores=4\nspark.executor.pyspark.memory=1g");
+    let both = pod::with_executor(&driver("").unwrap(), &spec.spec).unwrap();
     let requests = &both["spec"]["containers"][1]["resources"]["requests"];
     assert_eq!(*requests, json!({ "memory": "10035Mi", "cpu": "4" }));
 }
@@ -158,7 +166,7 @@ spec:
         driver: templates::parse(template).unwrap(),
         executor: Some(("/etc/executor.yaml".to_owned(), "kind: Pod".to_owned())),
     };
-    let spec = spec(
+    let spec = batch(
         ".driver.podTemplateContainerName=spark
         spark.app.id=libra-1
         .driver.annotation.queue=of-{{APP_ID}}
@@ -172,7 +180,7 @@ spec:
     );
     let pod = pod::of_driver(&spec, &templates).unwrap();
     for (pointer, expected) in [
-        ("/metadata/name", json!("libra-batch-7-2-0a1b2c3d")),
+        ("/metadata/name", json!("libra-batch-7-2-043a7187")),
         ("/metadata/labels/team", json!("etl")),
         ("/metadata/labels/spark-role", json!("driver")),
         ("/metadata/labels/app.example.org~1name", json!("daily")),
@@ -196,7 +204,7 @@ spec:
         ("/spec/containers/0/name", json!("spark")),
         ("/spec/containers/0/resources/limits/gpu", json!(1)),
         (
-            "/spec/containers/0/env/2/valueFrom/secretKeyRef",
+            "/spec/containers/0/env/1/valueFrom/secretKeyRef",
             json!({ "name": "s3", "key": "key" }),
         ),
         (
@@ -213,8 +221,8 @@ spec:
     }
     let listed = pod::listed_driver(&pod).unwrap();
     assert_eq!(
-        (listed.batch.0, listed.application.as_str()),
-        (7, "libra-1")
+        (listed.id.as_str(), listed.application.as_str()),
+        ("batch-7", "libra-1")
     );
 }
 

@@ -6,18 +6,25 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::templates::Templates;
-use crate::target::{CLASS, JAVA_OPTIONS, LaunchSpec, ListedDriver, mebibytes};
-
-type Conf = BTreeMap<String, String>;
+use crate::host::Driver;
+use crate::settings::size;
+use crate::{
+    BATCH_CLASS, BATCH_JAVA_OPTIONS, Conf, LaunchSpec, ListedDriver, Program, SERVER_CLASS,
+};
 
 /// The labels with the ids of a driver's batch and of its Spark application.
 pub(super) const BATCH_LABEL: &str = "libra-batch";
-const APPLICATION_LABEL: &str = "spark-app-selector";
+pub(super) const APPLICATION_LABEL: &str = "spark-app-selector";
 /// The annotation with the name of the driver's container. A service mesh may put its own container first.
 pub(super) const MAIN_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 const SPARK_HOME: &str = "/opt/spark";
+/// The folder and the name of the file with a server's settings. It comes from the config map with the pod's name.
+const SETTINGS_FOLDER: &str = "/opt/spark/conf";
+pub(super) const SETTINGS_FILE: &str = "spark.properties";
+pub(super) const VOLUMES: &str = "spark.kubernetes.driver.volumes.";
 const CONTAINER: &str = "spark-kubernetes-driver";
 /// Name of the annotation with the executors' template, and of the volume that shows it as a file.
 const EXECUTOR_TEMPLATE: &str = "libra-executor-template";
@@ -29,21 +36,31 @@ const DEFAULT_MIN_OVERHEAD: u64 = 384;
 /// Spark's default for the memory beside the heap, as a part of the heap.
 const DEFAULT_OVERHEAD_FACTOR: f64 = 0.1;
 
-/// The pod's name. It includes the launch's tag, because another Libra cluster in the same namespace can have a batch
-/// with the same number.
+/// The pod's name. It ends with a hash of the launch's secret, because another Libra cluster in the same namespace can
+/// have a batch with the same number. A repeated submission has the same name.
 pub(super) fn name(spec: &LaunchSpec) -> String {
-    format!("libra-{}-{}-{}", spec.batch, spec.attempt, spec.tag)
+    let hash = format!("{:x}", Sha256::digest(&spec.secret));
+    // The name is also the value of a label, which has at most 63 characters.
+    let id = spec
+        .id
+        .to_lowercase()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    format!("libra-{id:.36}-{}-{hash:.8}", spec.attempt)
 }
 
 /// The pod of a driver. The error is a message for users.
-pub(super) fn of_driver(spec: &LaunchSpec, templates: &Templates) -> Result<Value, String> {
+pub(super) fn of_driver(driver: &Driver, templates: &Templates) -> Result<Value, String> {
+    let spec = &driver.spec;
     let mut pod = Pod::from_template(&templates.driver, &spec.conf);
     pod.set_metadata(spec);
     pod.set_placement(&spec.conf);
-    pod.set_program(spec)?;
-    pod.set_resources(spec)?;
-    pod.add_environment(spec);
+    pod.set_image(spec)?;
+    pod.add_environment(spec, &driver.environment);
     pod.add_volumes(&spec.conf)?;
+    match driver.program {
+        Program::Batch => pod.run_batch(driver)?,
+        Program::Server => pod.run_server(driver)?,
+    }
     if let Some((path, text)) = &templates.executor {
         pod.add_executor_template(path, text);
     }
@@ -67,7 +84,7 @@ pub(super) fn listed_driver(pod: &Value) -> Option<ListedDriver> {
     let label = |name: &str| pod["metadata"]["labels"][name].as_str();
     Some(ListedDriver {
         submission: pod["metadata"]["name"].as_str()?.to_owned(),
-        batch: label(BATCH_LABEL)?.parse().ok()?,
+        id: label(BATCH_LABEL)?.to_owned(),
         application: label(APPLICATION_LABEL)?.to_owned(),
     })
 }
@@ -118,7 +135,6 @@ impl Pod {
         }
         let labels = &mut self.metadata["labels"];
         labels["app.kubernetes.io/managed-by"] = "libra".into();
-        labels[BATCH_LABEL] = spec.batch.as_str().into();
         labels[APPLICATION_LABEL] = application.into();
         // The network policies of Libra and of its metastore use this label to let drivers in.
         labels["spark-role"] = "driver".into();
@@ -139,7 +155,7 @@ impl Pod {
         self.spec["restartPolicy"] = "Never".into();
     }
 
-    fn set_program(&mut self, spec: &LaunchSpec) -> Result<(), String> {
+    fn set_image(&mut self, spec: &LaunchSpec) -> Result<(), String> {
         let (conf, container) = (&spec.conf, &mut self.container);
         set(&mut container["image"], for_driver(conf, "container.image"));
         if container["image"].is_null() {
@@ -158,22 +174,67 @@ impl Pod {
             container["name"] = CONTAINER.into();
         }
         self.metadata["annotations"][MAIN_CONTAINER] = container["name"].clone();
-        let jar = spec.jar.strip_prefix("local://").unwrap_or(&spec.jar);
-        let class_path = format!("{jar}:{SPARK_HOME}/jars/*");
-        let arguments = spec.arguments();
-        let mut command = vec!["java"];
-        command.extend(JAVA_OPTIONS);
-        command.extend(["-cp", &class_path, CLASS, &arguments[0], &arguments[1]]);
-        // The entry point of Spark's images runs these arguments unchanged.
-        container["args"] = command.into();
         // If the driver cannot start, the pod's status then has the last lines of its output.
         container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
         Ok(())
     }
 
-    /// Sets memory and cores. The template's other resources, such as GPUs, stay.
-    fn set_resources(&mut self, spec: &LaunchSpec) -> Result<(), String> {
-        let resources = resources(spec, "driver", WATCHER_MEMORY)?;
+    fn run_batch(&mut self, driver: &Driver) -> Result<(), String> {
+        self.metadata["labels"][BATCH_LABEL] = driver.spec.id.as_str().into();
+        let jar = driver.jar.trim_start_matches("local://");
+        let class_path = format!("{jar}:{SPARK_HOME}/jars/*");
+        let mut command = vec!["java"];
+        command.extend(BATCH_JAVA_OPTIONS);
+        command.extend(["-cp", &class_path, BATCH_CLASS]);
+        command.extend(driver.arguments.iter().map(String::as_str));
+        // The entry point of Spark's images runs these arguments unchanged.
+        self.container["args"] = command.into();
+        self.add_variable("SPARK_HOME", SPARK_HOME);
+        self.set_resources(&driver.spec, WATCHER_MEMORY)
+    }
+
+    /// Starts the server as `spark-submit` would, so that the same images work.
+    fn run_server(&mut self, driver: &Driver) -> Result<(), String> {
+        let file = format!("{SETTINGS_FOLDER}/{SETTINGS_FILE}");
+        let mut command = vec!["driver", "--properties-file", &file];
+        command.extend(["--class", SERVER_CLASS, &driver.jar]);
+        command.extend(driver.arguments.iter().map(String::as_str));
+        self.container["args"] = command.into();
+        let source = json!({ "name": name(&driver.spec) });
+        let mount = json!({ "mountPath": SETTINGS_FOLDER });
+        self.mount("spark-conf-volume-driver", "configMap", source, mount);
+        self.add_variable("SPARK_CONF_DIR", SETTINGS_FOLDER);
+        self.add_scratch_space();
+        self.set_resources(&driver.spec, 0)
+    }
+
+    /// Spark writes its temporary files into the volumes whose names begin with `spark-local-dir-`, or into a new one.
+    fn add_scratch_space(&mut self) {
+        let mounts = self.container["volumeMounts"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let paths = mounts.filter_map(|mount| {
+            mount["name"].as_str()?.strip_prefix("spark-local-dir-")?;
+            mount["mountPath"].as_str()
+        });
+        let mut paths = paths.collect::<Vec<_>>().join(",");
+        if paths.is_empty() {
+            paths.push_str("/var/data/spark-local");
+            let mount = json!({ "mountPath": paths });
+            self.mount("spark-local-dir-1", "emptyDir", json!({}), mount);
+        }
+        self.add_variable("SPARK_LOCAL_DIRS", &paths);
+    }
+
+    fn add_variable(&mut self, name: &str, value: &str) {
+        let variable = json!({ "name": name, "value": value });
+        push(&mut self.container["env"], variable);
+    }
+
+    /// Sets memory and cores. `extra` is more memory, in MiB. The template's other resources, such as GPUs, stay.
+    fn set_resources(&mut self, spec: &LaunchSpec, extra: u64) -> Result<(), String> {
+        let resources = resources(spec, "driver", extra)?;
         for (kind, amounts) in resources {
             for (name, amount) in amounts {
                 self.container["resources"][kind][name] = amount.into();
@@ -182,9 +243,9 @@ impl Pod {
         Ok(())
     }
 
-    fn add_environment(&mut self, spec: &LaunchSpec) {
+    fn add_environment(&mut self, spec: &LaunchSpec, own: &Conf) {
         let variables = &mut self.container["env"];
-        let own = below(&spec.environment, "").chain([("SPARK_HOME", SPARK_HOME)]);
+        let own = below(own, "");
         for (name, value) in below(&spec.conf, "spark.kubernetes.driverEnv.").chain(own) {
             push(variables, json!({ "name": name, "value": value }));
         }
@@ -196,6 +257,7 @@ impl Pod {
         // Executors cannot resolve the name of a pod, so Spark must use its address.
         let fields = [
             ("SPARK_LOCAL_HOSTNAME", "status.podIP"),
+            ("SPARK_DRIVER_BIND_ADDRESS", "status.podIP"),
             ("SPARK_LIBRA_POD", "metadata.name"),
         ];
         for (name, field) in fields {
@@ -205,7 +267,6 @@ impl Pod {
     }
 
     fn add_volumes(&mut self, conf: &Conf) -> Result<(), String> {
-        const VOLUMES: &str = "spark.kubernetes.driver.volumes.";
         for (secret, path) in below(conf, "spark.kubernetes.driver.secrets.") {
             let source = json!({ "secretName": secret });
             let name = format!("{secret}-volume");
@@ -295,15 +356,6 @@ fn extra_of_executor(conf: &Conf) -> Result<u64, String> {
     let off_heap = size(conf, "spark.memory.offHeap.size")?.filter(|_| has_off_heap);
     let python = size(conf, "spark.executor.pyspark.memory")?;
     Ok(off_heap.unwrap_or(0).saturating_add(python.unwrap_or(0)))
-}
-
-/// The value of a memory setting, in MiB; `None` if it is not set.
-fn size(conf: &Conf, key: &str) -> Result<Option<u64>, String> {
-    let parse = |value: &String| {
-        mebibytes(key, value)
-            .ok_or_else(|| format!("{key} is `{value}`; allowed: a size such as 2g"))
-    };
-    conf.get(key).map(parse).transpose()
 }
 
 fn overhead_factor(spec: &LaunchSpec, role: &str) -> Result<f64, String> {

@@ -7,8 +7,8 @@ use saphyr::{Scalar, ScalarStyle, Yaml, YamlLoader};
 use saphyr_parser::Parser;
 use serde_json::Value;
 
-const DRIVER: &str = "spark.kubernetes.driver.podTemplateFile";
-const EXECUTOR: &str = "spark.kubernetes.executor.podTemplateFile";
+pub(super) const DRIVER: &str = "spark.kubernetes.driver.podTemplateFile";
+pub(super) const EXECUTOR: &str = "spark.kubernetes.executor.podTemplateFile";
 /// The maps that Libra adds to, as JSON pointers into a pod and into a container.
 const POD_MAPS: [&str; 5] = [
     "/metadata",
@@ -50,7 +50,7 @@ impl Templates {
 }
 
 /// The absolute path that a path or a `file:` URL names.
-fn local_path(file: &str) -> Option<&str> {
+pub(super) fn local_path(file: &str) -> Option<&str> {
     let path = file.strip_prefix("file://").or(file.strip_prefix("file:"));
     Some(path.unwrap_or(file)).filter(|path| path.starts_with('/'))
 }

@@ -1,10 +1,13 @@
 //! Chooses the jar of Libra's plug-in for the drivers that this node launches.
 
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io, thread};
 
 use libra_service::plugin::offered_jar;
+use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -19,7 +22,7 @@ const IMAGE_JARS: [&str; 2] = [
 ///
 /// # Errors
 /// A message for users. The most frequent reason is a missing JDK.
-pub async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathBuf, String> {
+pub(crate) async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathBuf, String> {
     let (folder, spark_home) = (folder.to_owned(), spark_home.to_owned());
     let (sender, receiver) = oneshot::channel();
     // Not `spawn_blocking`, because a node that stops must not wait for the compiler.
@@ -34,6 +37,10 @@ pub async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathBuf, Str
 }
 
 fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
+    // The launchers of servers and of batches need the same jar. The second one finds it built.
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _building = BUILDING.lock();
+    fs::create_dir_all(folder)?;
     let in_image = IMAGE_JARS.iter().map(PathBuf::from).find(|it| it.is_file());
     let jar = match libra_spark_plugin::shipped(spark_home).or(in_image) {
         Some(jar) => jar,
@@ -45,4 +52,36 @@ fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
     symlink(std::path::absolute(&jar)?, &link).or_else(|_| fs::copy(&jar, &link).map(drop))?;
     fs::rename(link, offered_jar(folder))?;
     Ok(jar)
+}
+
+/// Characters that need no percent-encoding in a URL's path.
+const PLAIN: AsciiSet = NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
+
+/// The URL of a file. Spark would misread a path without a scheme: to Spark, `#` starts a new name for the file, `,`
+/// separates files, and `%20` is a blank.
+pub(crate) fn file_url(path: &Path) -> String {
+    format!(
+        "file:{}",
+        percent_encode(path.as_os_str().as_bytes(), &PLAIN)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_jar_is_found_whatever_its_folder_is_called() {
+        for (built, url) in [
+            ("/srv/my data/x.jar", "file:/srv/my%20data/x.jar"),
+            ("/a,b#c%20/ü.jar", "file:/a%2Cb%23c%2520/%C3%BC.jar"),
+        ] {
+            assert_eq!(file_url(Path::new(built)), url);
+        }
+    }
 }

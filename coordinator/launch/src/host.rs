@@ -1,0 +1,319 @@
+//! What all launchers need of this machine: its Spark, the plug-in's jar, and the `spark-submit` processes of servers.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_config::data_folder::original_umask;
+use libra_config::{Config, DeployMode, Launch, Manager};
+use parking_lot::Mutex;
+use tokio::process::{Child, Command};
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, sleep};
+
+use crate::plugin::{file_url, plugin_jar};
+use crate::settings::{self, properties, set};
+use crate::{Conf, LaunchSpec, Program, SERVER_CLASS, SubmitError, kubernetes};
+
+/// The environment variable with the secret that proves that Libra has launched the driver. A Standalone cluster
+/// passes a variable to the driver only if its name starts with `SPARK_`.
+const SECRET: &str = "SPARK_LIBRA_SECRET";
+/// The environment variable with the CAs, in PEM form, that a driver trusts when it connects to coordinators over TLS.
+const CERTIFICATES: &str = "SPARK_LIBRA_CA";
+/// Without this variable, Java cannot use file names and arguments with letters such as `ä`. Services often lack it.
+const CHARACTER_SET: (&str, &str) = ("LC_CTYPE", "C.UTF-8");
+/// Shell script that becomes the program, which so continues when the coordinator ends.
+pub(crate) const EXEC_SCRIPT: &str = r#"exec "$@""#;
+/// Shell script that runs a program, and kills the program when the coordinator ends. The coordinator's end closes the
+/// script's standard input, and the script notices that.
+const WATCHDOG_SCRIPT: &str = r#"exec 3<&0
+"$@" </dev/null 3<&- &
+child=$!
+{ read -r _ <&3; kill "$child"; } 2>/dev/null &
+reader=$!
+wait "$child"
+status=$?
+kill "$reader" 2>/dev/null
+exit "$status""#;
+/// Environment variables that a driver inherits from the coordinator. Other variables are not passed on, because they
+/// may contain secrets.
+const INHERITED: &str = "PATH HOME USER LOGNAME LANG TZ TMPDIR JAVA_HOME";
+/// Prefixes of the names of further environment variables that a driver inherits.
+const INHERITED_PREFIXES: [&str; 6] = ["LC_", "SPARK_", "HADOOP_", "YARN_", "KRB5", "KUBE"];
+/// Number of bytes that are read from the end of a log.
+const LOG_TAIL: i64 = 64 << 10;
+/// Maximum length of the log of a driver on this machine, in bytes. A longer log is emptied.
+const MAX_LOG: u64 = 64 << 20;
+/// Interval between two checks of files and processes. What has not been used for this long is removed.
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(15);
+
+pub(crate) struct Host {
+    pub(crate) launch: Launch,
+    pub(crate) program: Program,
+    /// The parent of the folders of batches' drivers. Each driver deletes its own folder when it ends.
+    pub(crate) batch_folder: PathBuf,
+    /// The folder with the plug-in's jar, and with the settings and logs of servers.
+    folder: PathBuf,
+    /// The file with the CAs that drivers must trust; `None` if Java's default CAs are enough.
+    certificates: Option<PathBuf>,
+    plugin: OnceCell<PathBuf>,
+    /// Each `spark-submit` by the id of its server, and when somebody last asked about it.
+    processes: Mutex<BTreeMap<String, (Child, Instant)>>,
+}
+
+/// A launch, together with all that this machine adds to it.
+pub(crate) struct Driver {
+    pub(crate) spec: LaunchSpec,
+    pub(crate) program: Program,
+    /// The URL of the plug-in's jar.
+    pub(crate) jar: String,
+    /// The arguments of the main class.
+    pub(crate) arguments: Vec<String>,
+    pub(crate) environment: Conf,
+}
+
+impl Host {
+    pub(crate) fn new(config: &Config, launch: &Launch, program: Program) -> Arc<Self> {
+        let tls = &config.tls;
+        Arc::new(Self {
+            launch: launch.clone(),
+            program,
+            batch_folder: config.node.data_dir.join("drivers"),
+            folder: libra_service::plugin::folder(config),
+            // If nodes have a separate certificate, the certificate of the REST port is from a public CA.
+            certificates: tls
+                .node_ca
+                .clone()
+                .filter(|_| tls.node_certificate.is_none()),
+            plugin: OnceCell::new(),
+            processes: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn master(&self) -> &str {
+        self.launch.master.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn is_cluster_mode(&self) -> bool {
+        self.launch.deploy_mode() == DeployMode::Cluster
+    }
+
+    pub(crate) async fn driver(&self, spec: &LaunchSpec) -> Result<Driver, SubmitError> {
+        let mut arguments = vec![spec.id.clone(), spec.coordinators.join(",")];
+        if self.program == Program::Server {
+            arguments.push(self.launch.outlives.as_secs().to_string());
+        }
+        let mut environment = Conf::new();
+        set(&mut environment, SECRET, &spec.secret);
+        set(&mut environment, CHARACTER_SET.0, CHARACTER_SET.1);
+        if let Some(Ok(certificates)) = self.certificates.as_ref().map(fs::read_to_string) {
+            set(&mut environment, CERTIFICATES, &certificates);
+        }
+        Ok(Driver {
+            spec: spec.clone(),
+            program: self.program,
+            jar: self.jar().await.map_err(SubmitError::Refused)?,
+            arguments,
+            environment,
+        })
+    }
+
+    async fn jar(&self) -> Result<String, String> {
+        let build = || plugin_jar(&self.folder, &self.launch.spark_home);
+        Ok(match (&self.launch.jar, self.launch.manager()) {
+            (Some(jar), _) if jar.starts_with('/') => file_url(Path::new(jar)),
+            (Some(jar), _) => jar.clone(),
+            (None, Some(Manager::Kubernetes)) => kubernetes::JAR_IN_IMAGE.to_owned(),
+            (None, _) => file_url(self.plugin.get_or_try_init(build).await?),
+        })
+    }
+
+    /// The folder with the configuration files of this machine's Spark.
+    pub(crate) fn conf_folder(&self) -> PathBuf {
+        let named = std::env::var_os("SPARK_CONF_DIR");
+        named.map_or_else(|| self.launch.spark_home.join("conf"), PathBuf::from)
+    }
+
+    /// Returns the settings of a server with those that `spark-submit` would add. The error says why only
+    /// `spark-submit` can do that.
+    pub(crate) fn complete_conf(&self, driver: &Driver) -> Result<Conf, String> {
+        let file = self.conf_folder().join("spark-defaults.conf");
+        let conf = settings::parse(&fs::read_to_string(&file).unwrap_or_default());
+        let mut conf = conf.ok_or_else(|| format!("{} has a backslash", file.display()))?;
+        conf.extend(driver.spec.conf.clone());
+        set(&mut conf, "spark.master", self.master());
+        set(&mut conf, "spark.submit.deployMode", "cluster");
+        // Executors need the plug-in too.
+        let jars = conf.entry("spark.jars".to_owned()).or_default();
+        *jars = format!("{jars},{}", driver.jar)
+            .trim_start_matches(',')
+            .to_owned();
+        Ok(conf)
+    }
+
+    /// Returns a command whose arguments are a program of Spark, which `script` runs.
+    pub(crate) fn command(&self, script: &str) -> Command {
+        let mut command = Command::new("sh");
+        command
+            .args([
+                "-c",
+                &format!("umask {}\n{script}", original_umask()),
+                "libra",
+            ])
+            .env_clear()
+            .envs([CHARACTER_SET])
+            .envs(inherited_environment())
+            .env("SPARK_HOME", &self.launch.spark_home)
+            .stdin(Stdio::null())
+            // Signals for the coordinator, such as Ctrl-C, must not reach a driver.
+            .process_group(0);
+        command
+    }
+
+    /// Starts `spark-submit` for a server, and returns its process id. In deploy mode `client`, the process is the
+    /// driver. In deploy mode `cluster`, it only reports the driver's state, and ends when nobody asks for that.
+    pub(crate) fn start_spark_submit(&self, driver: &Driver) -> io::Result<u32> {
+        let id = &driver.spec.id;
+        fs::create_dir_all(&self.folder)?;
+        let settings = self.file(id, "conf");
+        new_private_file(&settings)?.write_all(properties(&driver.spec.conf).as_bytes())?;
+        let output = new_private_file(&self.file(id, "log"))?;
+        let (mode, script, input) = if self.is_cluster_mode() {
+            ("cluster", WATCHDOG_SCRIPT, Stdio::piped())
+        } else {
+            ("client", EXEC_SCRIPT, Stdio::null())
+        };
+        let child = self
+            .command(script)
+            .arg(self.launch.spark_home.join("bin/spark-submit"))
+            .args(["--master", self.master(), "--deploy-mode", mode])
+            .args(["--class", SERVER_CLASS, "--load-spark-defaults"])
+            .arg("--properties-file")
+            .arg(settings)
+            .arg(&driver.jar)
+            .args(&driver.arguments)
+            .envs(&driver.environment)
+            .stdin(input)
+            .stdout(output.try_clone()?)
+            .stderr(output)
+            .spawn()?;
+        let process = child.id().unwrap_or_default();
+        self.processes
+            .lock()
+            .insert(id.clone(), (child, Instant::now()));
+        Ok(process)
+    }
+
+    /// Whether this node watches a `spark-submit` for this server.
+    pub(crate) fn has_spark_submit(&self, id: &str) -> bool {
+        self.processes.lock().contains_key(id)
+    }
+
+    /// Stops watching the `spark-submit` of a server. Returns how many others this node watches.
+    pub(crate) fn release(&self, id: &str) -> usize {
+        let mut processes = self.processes.lock();
+        processes.remove(id);
+        processes.len()
+    }
+
+    /// How the `spark-submit` of a server has ended; `None` if it runs, or this node does not watch it.
+    pub(crate) fn exit_status(&self, id: &str) -> Option<ExitStatus> {
+        let mut processes = self.processes.lock();
+        let (child, asked_at) = processes.get_mut(id)?;
+        *asked_at = Instant::now();
+        child.try_wait().ok()?
+    }
+
+    /// The end of the output of a server's `spark-submit`.
+    pub(crate) fn output(&self, id: &str) -> String {
+        let read = || -> io::Result<Vec<u8>> {
+            let mut file = File::open(self.file(id, "log"))?;
+            // This fails if the file is shorter than `LOG_TAIL`. Then the file is read from its beginning.
+            let _ = file.seek(SeekFrom::End(-LOG_TAIL));
+            let mut text = Vec::new();
+            file.read_to_end(&mut text)?;
+            Ok(text)
+        };
+        String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
+    }
+
+    fn file(&self, id: &str, ending: &str) -> PathBuf {
+        self.folder.join(format!("{id}.{ending}"))
+    }
+
+    /// See [`crate::Launcher::maintain`].
+    pub(crate) async fn maintain(self: &Arc<Self>) {
+        if let Err(reason) = self.jar().await {
+            tracing::error!(reason, "cannot launch drivers");
+        }
+        if self.program == Program::Batch {
+            return;
+        }
+        loop {
+            self.processes
+                .lock()
+                .retain(|_, (_, asked_at)| asked_at.elapsed() < CLEAN_UP_INTERVAL);
+            let host = Arc::clone(self);
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || host.clean_up()).await {
+                tracing::warn!(%error, folder = %self.folder.display(), "cannot clean up the files of servers");
+            }
+            sleep(CLEAN_UP_INTERVAL).await;
+        }
+    }
+
+    /// Empties long logs, and deletes the files of ended processes. This includes launches before the node's restart.
+    fn clean_up(&self) -> io::Result<()> {
+        for log in entries(&self.folder) {
+            let name = log.file_name().unwrap_or_default().to_string_lossy();
+            let (Some(id), Ok(metadata)) = (name.strip_suffix(".log"), log.metadata()) else {
+                continue;
+            };
+            let is_old = metadata.modified()?.elapsed().unwrap_or_default() > CLEAN_UP_INTERVAL;
+            let runs = || entries(Path::new("/proc")).any(|process| has_argument(&process, id));
+            if is_old && !self.has_spark_submit(id) && !runs() {
+                fs::remove_file(&log)?;
+                fs::remove_file(self.file(id, "conf"))?;
+            } else if metadata.len() > MAX_LOG {
+                OpenOptions::new().write(true).open(&log)?.set_len(0)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The paths in a folder; none if it cannot be read.
+pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path())
+}
+
+/// Whether the process with this folder in `/proc` runs, and has this argument.
+pub(crate) fn has_argument(process: &Path, argument: &str) -> bool {
+    let command = fs::read(process.join("cmdline")).unwrap_or_default();
+    command
+        .split(|byte| *byte == 0)
+        .any(|it| it == argument.as_bytes())
+}
+
+/// The environment variables that Spark's programs inherit from the coordinator.
+pub(crate) fn inherited_environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars().filter(|(name, _)| {
+        let mut prefixes = INHERITED_PREFIXES.iter();
+        INHERITED.split(' ').any(|it| it == name) || prefixes.any(|it| name.starts_with(it))
+    })
+}
+
+/// Creates a file that only its owner can read: settings may be secrets.
+fn new_private_file(path: &Path) -> io::Result<File> {
+    let _ = fs::remove_file(path);
+    OpenOptions::new()
+        .append(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+}

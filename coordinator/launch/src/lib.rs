@@ -1,0 +1,173 @@
+//! Starts, watches and kills the drivers of Spark servers and of batches, behind one trait: [`Launcher`].
+//!
+//! `local`, `standalone`, `kubernetes` and `yarn` each have all the code for one place where drivers run. A new cluster
+//! manager needs such a file, and a line in [`for_servers`] and [`for_batches`].
+//!
+//! The callers decide when a driver starts and ends. This crate does not know the registry.
+
+mod host;
+mod kubernetes;
+mod local;
+mod plugin;
+mod settings;
+mod spark_log;
+mod spark_submit;
+mod standalone;
+mod yarn;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use host::Host;
+use kubernetes::Kubernetes;
+use libra_config::{Config, Launch, Manager};
+use local::Local;
+pub use local::runs_on_coordinator;
+pub use settings::mebibytes;
+use sha2::{Digest as _, Sha256};
+use spark_submit::SparkSubmit;
+use standalone::Standalone;
+use uuid::Uuid;
+
+/// The main classes of drivers, in Libra's plug-in.
+const SERVER_CLASS: &str = "org.libra.spark.Application";
+const BATCH_CLASS: &str = "org.libra.spark.BatchDriver";
+/// The driver of a batch only starts the user's program and copies its output, so it needs little memory. But Java keeps
+/// the index of each of Spark's jars in the heap: with Amazon's SDK among them, a driver begins with 80 MB.
+const BATCH_JAVA_OPTIONS: [&str; 3] = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Settings of Spark, or environment variables, by name.
+pub type Conf = BTreeMap<String, String>;
+
+/// What a driver runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Program {
+    /// A Spark Connect server.
+    Server,
+    /// The process that starts and watches the program of a batch.
+    Batch,
+}
+
+/// Everything that differs between two launches.
+#[derive(Clone)]
+pub struct LaunchSpec {
+    /// The id of the server or of the batch.
+    pub id: String,
+    /// Number of the launch. It is part of names that must differ between launches.
+    pub attempt: u32,
+    /// With this text from [`new_secret`], the driver proves that Libra has launched it.
+    pub secret: String,
+    /// REST URLs of the coordinators. The first one belongs to this node.
+    pub coordinators: Vec<String>,
+    /// Spark settings of the server or of the batch's program. They also decide the size of the driver.
+    pub conf: Conf,
+}
+
+/// Returns a random secret for a launch, and its hash for the registry.
+pub fn new_secret() -> (String, Vec<u8>) {
+    let secret = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
+    let hash = Sha256::digest(&secret).to_vec();
+    (secret, hash)
+}
+
+/// Why a driver was not submitted.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SubmitError {
+    /// The cluster manager refuses the driver, and would do so again.
+    Refused(String),
+    /// The cluster manager refuses the driver now, but may take it later. The text says what the driver waits for.
+    NotYet(String),
+    /// The cluster manager has not answered. The driver may exist. The same order can be submitted again, because Libra
+    /// admits only one driver.
+    Unknown(String),
+}
+
+/// What the cluster manager knows of a driver.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DriverState {
+    /// It has not started yet. The text says what it waits for.
+    Waiting(String),
+    Running,
+    /// The process that the cluster manager started has ended. On its machine, another process can replace it. The text
+    /// says how the process ended, if known.
+    Ended(String),
+    /// `spark-submit` has ended with an error, for example because of a wrong setting. The text is Spark's reason.
+    Failed(String),
+    /// The driver's machine or pod is gone, so nothing can replace the driver. The text says why.
+    Gone(String),
+    /// An earlier leader has started the driver on its own machine, or this machine has restarted since. So nobody can
+    /// be asked about the driver.
+    OutOfSight,
+}
+
+/// The driver of a batch that the cluster manager has a record of.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ListedDriver {
+    pub submission: String,
+    /// The id of its batch.
+    pub id: String,
+    /// The id of its Spark application.
+    pub application: String,
+}
+
+/// A place where drivers run. In all methods, `id` is [`LaunchSpec::id`], and `submission` is what [`Self::submit`] has
+/// returned, possibly on another node or in an older version of Libra.
+#[async_trait]
+pub trait Launcher: Send + Sync {
+    /// Starts a driver. Returns the id that the cluster manager has given to it.
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError>;
+
+    /// The state of a driver; `None` if the cluster manager does not answer.
+    async fn state(&self, id: &str, submission: &str) -> Option<DriverState>;
+
+    /// Asks the cluster manager to end a driver. Returns true if the caller need not ask again.
+    async fn kill(&self, id: &str, submission: &str) -> bool;
+
+    /// Removes the cluster manager's record of a driver that nobody needs any more.
+    async fn forget(&self, _submission: &str) {}
+
+    /// Builds the plug-in before the first driver needs it. For servers, it then keeps their files on this machine
+    /// small, and never returns.
+    async fn maintain(&self) {}
+
+    /// The drivers whose records stay until [`Self::forget`] removes them. Some may belong to another Libra cluster.
+    async fn list_drivers(&self) -> Vec<ListedDriver> {
+        Vec::new()
+    }
+
+    /// The memory of each machine that drivers share with executors, in MiB. Empty if that is not known.
+    async fn machines(&self) -> Vec<u64> {
+        Vec::new()
+    }
+}
+
+/// Returns the launcher of servers for `spark.launch`.
+pub fn for_servers(config: &Config) -> Arc<dyn Launcher> {
+    let launch = &config.spark.launch;
+    let host = Host::new(config, launch, Program::Server);
+    match launch.manager().filter(|_| host.is_cluster_mode()) {
+        Some(Manager::Standalone) => Arc::new(Standalone::new(host)),
+        Some(Manager::Kubernetes) => Arc::new(Kubernetes::new(host)),
+        Some(Manager::Yarn) => Arc::new(SparkSubmit::new(host, &yarn::DIALECT)),
+        Some(Manager::Local | Manager::LocalCluster) | None => Arc::new(Local::new(host)),
+    }
+}
+
+/// Returns the launcher of batches. `launch` says where they run.
+pub fn for_batches(config: &Config, launch: &Launch) -> Arc<dyn Launcher> {
+    let host = Host::new(config, launch, Program::Batch);
+    match launch.manager().filter(|_| host.is_cluster_mode()) {
+        Some(Manager::Standalone) => Arc::new(Standalone::new(host)),
+        Some(Manager::Kubernetes) => Arc::new(Kubernetes::new(host)),
+        _ => Arc::new(Local::new(host)),
+    }
+}
+
+/// Formats an error with its causes. The outermost message alone does not say why a connection failed.
+fn causes(error: &dyn std::error::Error) -> String {
+    let all = std::iter::successors(Some(error), |error| error.source());
+    all.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

@@ -1,0 +1,175 @@
+//! Drivers on the machine of a coordinator: with `local[*]`, `local-cluster[…]` or deploy mode `client`. They continue
+//! when the coordinator ends.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use percent_encoding::percent_decode_str;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::host::{Driver, EXEC_SCRIPT, Host, entries, has_argument};
+use crate::{
+    BATCH_CLASS, BATCH_JAVA_OPTIONS, DriverState, LaunchSpec, Launcher, Program, SubmitError,
+    spark_log,
+};
+
+/// A submission id is this text and the process id. For a batch, [`machine`] follows.
+const PROCESS: &str = "process ";
+
+/// Whether a driver runs on the machine of the node that has launched it. Then only that node can see and kill it.
+pub fn runs_on_coordinator(submission: &str) -> bool {
+    submission.starts_with(PROCESS)
+}
+
+pub(super) struct Local {
+    host: Arc<Host>,
+}
+
+impl Local {
+    pub(super) fn new(host: Arc<Host>) -> Self {
+        if host.program == Program::Batch {
+            remove_leftovers(&host.batch_folder);
+        }
+        Self { host }
+    }
+
+    fn start(&self, driver: &Driver) -> io::Result<String> {
+        Ok(match driver.program {
+            Program::Server => format!("{PROCESS}{}", self.host.start_spark_submit(driver)?),
+            Program::Batch => format!("{PROCESS}{} {}", self.start_batch(driver)?, machine()),
+        })
+    }
+
+    fn start_batch(&self, driver: &Driver) -> io::Result<u32> {
+        fs::create_dir_all(&self.host.batch_folder)?;
+        // A repeated submission gets another folder.
+        let name = format!("{}.{}.", driver.spec.id, driver.spec.attempt);
+        let folder = tempfile::TempDir::with_prefix_in(name, &self.host.batch_folder)?.keep();
+        let output = File::create(folder.join("driver.out"))?;
+        // The driver has a working directory of its own, so relative paths would be wrong.
+        let jar = driver
+            .jar
+            .trim_start_matches("file:")
+            .trim_start_matches("local:");
+        let jar = percent_decode_str(jar).decode_utf8_lossy();
+        let jar = std::path::absolute(&*jar)?;
+        let java = std::env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin/java"));
+        let class_path = format!(
+            "{}:{}/jars/*",
+            jar.display(),
+            self.host.launch.spark_home.display()
+        );
+        let mut command = self.host.command(EXEC_SCRIPT);
+        command
+            .arg(java.unwrap_or_else(|| "java".into()))
+            .args(BATCH_JAVA_OPTIONS)
+            .args(["-cp", &class_path, BATCH_CLASS])
+            .args(&driver.arguments)
+            .current_dir(folder)
+            .envs(&driver.environment)
+            .stdout(output.try_clone()?)
+            .stderr(output);
+        Ok(command.spawn()?.id().unwrap_or_default())
+    }
+}
+
+#[async_trait]
+impl Launcher for Local {
+    async fn submit(&self, spec: &LaunchSpec) -> Result<String, SubmitError> {
+        self.start(&self.host.driver(spec).await?).map_err(|error| {
+            SubmitError::Refused(format!("cannot start the driver on this machine: {error}"))
+        })
+    }
+
+    async fn state(&self, id: &str, submission: &str) -> Option<DriverState> {
+        let Some(process) = process_id(submission) else {
+            return Some(DriverState::OutOfSight);
+        };
+        let reason = || spark_log::reason(&self.host.output(id));
+        Some(
+            match self.host.exit_status(id).map(|status| status.code()) {
+                Some(Some(1..128)) => DriverState::Failed(reason()),
+                Some(_) => DriverState::Ended(reason()),
+                None if self.host.has_spark_submit(id) || is_driver(process, id) => {
+                    DriverState::Running
+                }
+                None => DriverState::Ended("the driver's process has ended".to_owned()),
+            },
+        )
+    }
+
+    async fn kill(&self, id: &str, submission: &str) -> bool {
+        let process = process_id(submission).filter(|process| is_driver(*process, id));
+        let process = process.and_then(Pid::from_raw);
+        process.is_none_or(|process| kill_process_group(process, Signal::KILL).is_err())
+    }
+
+    async fn maintain(&self) {
+        self.host.maintain().await;
+    }
+}
+
+/// Whether the process is the driver of this server or batch. Another process may have the driver's id by now.
+fn is_driver(process: i32, id: &str) -> bool {
+    has_argument(Path::new(&format!("/proc/{process}")), id)
+}
+
+/// Removes the folders that killed drivers have left. A folder stays if a process uses it as its working directory.
+fn remove_leftovers(folder: &Path) {
+    let in_use: Vec<PathBuf> = entries(Path::new("/proc"))
+        .filter_map(|process| fs::read_link(process.join("cwd")).ok())
+        .collect();
+    for entry in entries(folder) {
+        let path = entry.canonicalize().unwrap_or_default();
+        if !in_use.iter().any(|used| used.starts_with(&path))
+            && let Err(error) = fs::remove_dir_all(&path)
+        {
+            tracing::warn!(%error, folder = %path.display(), "cannot remove the folder of a driver");
+        }
+    }
+}
+
+/// The process id in a submission id; `None` if the driver runs on another machine, or this machine has restarted.
+fn process_id(submission: &str) -> Option<i32> {
+    let rest = submission.strip_prefix(PROCESS)?;
+    let (process, on) = rest.split_once(' ').unwrap_or((rest, ""));
+    (on.is_empty() || on == machine()).then(|| process.parse().ok())?
+}
+
+/// An id of this machine that changes with each reboot.
+fn machine() -> String {
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    id.trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_folders_without_a_driver_are_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let [used, unused] = ["used", "unused"].map(|name| folder.path().join(name));
+        fs::create_dir_all(used.join("program")).unwrap();
+        fs::create_dir_all(&unused).unwrap();
+        let mut driver = std::process::Command::new("sleep")
+            .arg("60")
+            .current_dir(used.join("program"))
+            .spawn()
+            .unwrap();
+        remove_leftovers(folder.path());
+        driver.kill().unwrap();
+        driver.wait().unwrap();
+        assert!(used.exists() && !unused.exists());
+    }
+
+    #[test]
+    fn a_process_is_only_known_on_its_own_machine() {
+        assert_eq!(process_id(&format!("process 17 {}", machine())), Some(17));
+        assert_eq!(process_id("process 17 another"), None);
+        assert_eq!(process_id("driver-2026-0000"), None);
+    }
+}
