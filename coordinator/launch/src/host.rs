@@ -317,3 +317,45 @@ fn new_private_file(path: &Path) -> io::Result<File> {
         .mode(0o600)
         .open(path)
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_driver_from_before_a_restart_has_a_short_log_and_can_be_killed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut config = Config::default();
+        config.node.data_dir = folder.path().to_owned();
+        let host = Host::new(&config, &config.spark.launch, Program::Server);
+        let id = uuid::Uuid::new_v4().to_string();
+        let mut command = host.command("echo; read -r _");
+        command
+            .arg(&id)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        let mut driver = command.spawn().unwrap();
+        let _input = driver.stdin.take();
+        driver.stdout.take().unwrap().read_u8().await.unwrap();
+        fs::create_dir_all(&host.folder).unwrap();
+        let [log, _] = ["log", "conf"].map(|it| File::create(host.file(&id, it)).unwrap());
+        let files_after_clean_up = || {
+            log.set_modified(std::time::UNIX_EPOCH).unwrap();
+            host.clean_up().unwrap();
+            entries(&host.folder).count()
+        };
+        log.set_len(MAX_LOG + 1).unwrap();
+        assert_eq!(files_after_clean_up(), 2);
+        assert_eq!(log.metadata().unwrap().len(), 0);
+
+        let launcher = crate::for_servers(&config);
+        let submission = format!("process {}", driver.id().unwrap());
+        assert!(launcher.kill("another server", &submission).await);
+        assert!(!launcher.kill(&id, &submission).await);
+        driver.wait().await.unwrap();
+        assert!(launcher.kill(&id, &submission).await);
+        assert_eq!(files_after_clean_up(), 0);
+    }
+}

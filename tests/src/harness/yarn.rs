@@ -184,6 +184,7 @@ impl Yarn {
             // Otherwise each batch would upload all jars of Spark.
             "spark.yarn.jars": format!("local:{}/jars/*", self.spark_home),
             "spark.yarn.am.extraJavaOptions": JAVA_OPTIONS,
+            "spark.yarn.appMasterEnv.SPARK_LOCAL_IP": "127.0.0.1",
             "spark.executorEnv.SPARK_LOCAL_IP": "127.0.0.1",
         });
         for (key, value) in Standalone::conf() {

@@ -1,6 +1,6 @@
 //! What a server needs besides its pod, and which servers only `spark-submit` can launch.
 
-use std::path::Path;
+use std::fs;
 
 use reqwest::Method;
 use serde_json::json;
@@ -114,18 +114,21 @@ impl Kubernetes {
                 return Err(format!("{name} is set"));
             }
         }
-        let is_shipped = |file: &Path| {
-            !file.ends_with("spark-defaults.conf")
-                && file.extension().is_none_or(|it| it != "template")
-        };
-        if let Some(file) =
-            entries(&self.host.conf_folder()).find(|it| it.is_file() && is_shipped(it))
-        {
-            return Err(format!("the driver needs {}", file.display()));
-        }
         self.token()
             .ok_or_else(|| format!("there is no token in {TOKEN_FILE}"))?;
         Templates::read(operator).map(drop)
+    }
+
+    /// The driver's configuration files by name: its settings, and this machine's files such as `core-site.xml`.
+    fn conf_files(&self, conf: &Conf) -> Conf {
+        let files = entries(&self.host.conf_folder()).filter_map(|path| {
+            let name = path.file_name()?.to_str()?.to_owned();
+            let is_needed = name != "spark-defaults.conf" && !name.ends_with(".template");
+            // Like `spark-submit`, this leaves out what is not text.
+            is_needed.then_some((name, fs::read_to_string(path).ok()?))
+        });
+        let settings = (pod::SETTINGS_FILE.to_owned(), properties(conf));
+        files.chain([settings]).collect()
     }
 
     /// Creates the objects that Kubernetes deletes together with the pod `name`.
@@ -140,8 +143,7 @@ impl Kubernetes {
         })?;
         let owner = json!({ "apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid });
         let metadata = json!({ "name": name, "ownerReferences": [owner] });
-        let settings =
-            json!({ "metadata": metadata, "data": { pod::SETTINGS_FILE: properties(conf) } });
+        let settings = json!({ "metadata": metadata, "data": self.conf_files(conf) });
         self.create(&self.path("configmaps"), &settings).await?;
         // As with the `spark-submit` of Spark 4.3, only the server's own pods may reach its executors.
         let policy = json!({ "metadata": metadata, "spec": {

@@ -9,7 +9,7 @@ metadata:
   labels:
     {{- include "libra.labels" . | nindent 4 }}
 ---
-# What spark-submit and drivers do: pods, and what belongs to them.
+# Coordinators create the pod, the config map and the network policy of a server. Drivers and spark-submit need the rest.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,8 +1,9 @@
-//! The real spark-submit against a fake Kubernetes API server, which only stores requests.
+//! Libra and the real spark-submit against a fake Kubernetes API server, which only stores requests.
 
+use std::fs;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -21,13 +22,15 @@ use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
 struct Kubernetes {
     seen: Arc<Mutex<Seen>>,
     /// Until this is true, requests for the pod get no response. Only a watch returns the pod.
-    is_session_closed: watch::Sender<bool>,
+    shows_pod: watch::Sender<bool>,
 }
 
 #[derive(Default, Clone)]
 struct Seen {
     /// The newest pod, as it was created.
     pod: Value,
+    /// The other objects that were created.
+    others: Vec<Value>,
     /// Paths of what was deleted.
     deleted: Vec<String>,
 }
@@ -76,7 +79,9 @@ async fn answer(
         return StatusCode::UNAUTHORIZED.into_response();
     }
     let sent: Value = serde_json::from_slice(&body).unwrap_or_default();
-    if method == Method::POST {
+    if !uri.path().contains("/pods") && sent.is_object() {
+        kubernetes.change(|seen| seen.others.push(sent.clone()));
+    } else if method == Method::POST && uri.query() != Some("dryRun=All") {
         let mut pod = sent;
         pod["metadata"]["uid"] = json!("u-1");
         pod["metadata"]["namespace"] = json!("default");
@@ -102,45 +107,87 @@ async fn answer(
     }
     let is_pod = uri.path().contains("/pods/");
     if is_pod {
-        let mut is_session_closed = kubernetes.is_session_closed.subscribe();
+        let mut shows_pod = kubernetes.shows_pod.subscribe();
         // The sender lives as long as `kubernetes`.
-        let _ = is_session_closed.wait_for(|is_closed| *is_closed).await;
+        let _ = shows_pod.wait_for(|shows| *shows).await;
     }
     of_json(StatusCode::OK, if is_pod { &pod } else { &sent })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_spark_submit_asks_kubernetes_for_the_pod_that_the_session_needs() -> Result<()> {
+async fn a_server_gets_its_pod_and_its_settings_without_spark_submit() -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let folder = home.path().join("conf");
+    fs::create_dir(&folder)?;
+    fs::write(
+        folder.join("spark-defaults.conf"),
+        "spark.driver.memory 9g\nspark.task.cpus 3",
+    )?;
+    fs::write(folder.join("core-site.xml"), "<configuration/>")?;
     let kubernetes = Kubernetes::default();
-    let master = format!("k8s://{}", kubernetes.start().await?);
+    kubernetes.shows_pod.send_replace(true);
+    launch_and_close(&kubernetes, &home.path().to_string_lossy(), json!({})).await?;
+
+    let others = kubernetes.seen().others;
+    let [files, policy] = &others[..] else {
+        bail!("{others:?}")
+    };
+    for object in [files, policy] {
+        ensure!(
+            object["metadata"]["ownerReferences"][0]["uid"] == "u-1",
+            "{object}"
+        );
+    }
+    ensure!(
+        files["data"]["core-site.xml"] == "<configuration/>",
+        "{files}"
+    );
+    let settings = files["data"]["spark.properties"].to_string();
+    for expected in ["spark.driver.memory=2g", "spark.task.cpus=3"] {
+        ensure!(settings.contains(expected), "{settings}");
+    }
+    ensure!(!settings.contains("a-token"), "{settings}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_spark_submit_asks_for_the_pod_if_a_setting_needs_it() -> Result<()> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
+    let kubernetes = Kubernetes::default();
+    let conf = json!({"spark.kubernetes.driver.service.label.team": "etl"});
+    launch_and_close(&kubernetes, &home, conf).await?;
+    let others = kubernetes.seen().others;
+    ensure!(
+        others
+            .iter()
+            .any(|it| it["metadata"]["labels"]["team"] == "etl"),
+        "{others:?}"
+    );
+    Ok(())
+}
+
+async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) -> Result<()> {
+    let master = format!("k8s://{}", kubernetes.start().await?);
+    conf["spark.kubernetes.container.image"] = "whereq/libra-spark:4.3.0".into();
+    conf["spark.kubernetes.authenticate.submission.oauthToken"] = "a-token".into();
     let libra = Libra::on(UNREACHABLE_SPARK)
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", master)
         .set("spark.launch.spark-home", home)
-        .set(
-            "spark.launch.config",
-            r#"{"spark.kubernetes.container.image": "whereq/libra-spark:4.3.0",
-                "spark.kubernetes.authenticate.submission.oauthToken": "a-token"}"#,
-        )
+        .set("spark.launch.config", conf)
         .start()
         .await?;
     let conf = json!({"sessionId": "ann", "conf": {"spark.driver.memory": "2g"}});
     create_session(&libra.api, &conf).await?.expect(&[201])?;
     let queued = libra.api.submit("ann", &Submit::sql("SELECT 1")).await?;
 
-    let application = until_some("the pod to be pending", TIME_LIMIT, || async {
-        let application = libra
-            .api
-            .session("ann")
-            .await?
-            .application
-            .context("no application")?;
-        Ok(application.waits_for.is_some().then_some(application))
+    let pod = until_some("the pod to be pending", TIME_LIMIT, || async {
+        let application = libra.api.session("ann").await?.application;
+        let waits = application.is_some_and(|it| it.state == "waiting" && it.waits_for.is_some());
+        let is_pending = waits || !*kubernetes.shows_pod.borrow();
+        Ok(Some(kubernetes.seen().pod).filter(|pod| is_pending && pod.is_object()))
     })
     .await?;
-    ensure!(application.state == "waiting", "{application:?}");
-    let pod = kubernetes.seen().pod;
     let container = &pod["spec"]["containers"][0];
     let arguments = container["args"].to_string();
     for expected in [
@@ -179,7 +226,7 @@ async fn real_spark_submit_asks_kubernetes_for_the_pod_that_the_session_needs() 
         .send(libra.api.request(Method::DELETE, path))
         .await?
         .expect(&[204])?;
-    kubernetes.is_session_closed.send_replace(true);
+    kubernetes.shows_pod.send_replace(true);
     let name = pod["metadata"]["name"]
         .as_str()
         .context("a pod without a name")?;

@@ -3,6 +3,7 @@
 mod kubernetes;
 mod local;
 mod refused;
+mod yarn;
 
 use std::time::Duration;
 

@@ -7,10 +7,22 @@ use serde_json::json;
 
 use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
 
+const FALLBACK: &str = "so spark-submit launches a server";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_reason() -> Result<()>
 {
     let spark = Standalone::start(4, 4).await?;
+    let log = wait_and_fail(&spark, "spark.executor.memory is `a lot`").await?;
+    ensure!(!log.contains(FALLBACK), "{log}");
+    // Nothing listens on this port, as with a master that has no REST API.
+    let log = wait_and_fail(&spark.submit_through(1), "Executor memory").await?;
+    ensure!(log.contains(FALLBACK), "{log}");
+    Ok(())
+}
+
+/// Returns the log of the coordinator. `reason` is a part of the error for a wrong size.
+async fn wait_and_fail(spark: &Standalone, reason: &str) -> Result<String> {
     let libra = spark
         .configure_node(Libra::on(UNREACHABLE_SPARK))
         .start()
@@ -34,11 +46,7 @@ async fn long_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_re
     })
     .await?;
     let error = failed.error.context("no reason")?;
-    ensure!(
-        error.message.contains("Executor memory"),
-        "{}",
-        error.message
-    );
+    ensure!(error.message.contains(reason), "{}", error.message);
 
     // A waiting driver does not start after its session has closed.
     libra
@@ -54,5 +62,6 @@ async fn long_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_re
             .state
             .has_ended()
     );
-    spark.until_empty(TIME_LIMIT).await
+    spark.until_empty(TIME_LIMIT).await?;
+    libra.log()
 }
