@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use libra_launch::{Conf, runs_on_coordinator};
-use libra_proto::registry::{ApplicationRecord, ApplicationState, Launch};
-use libra_service::waits_for;
+use libra_launch::runs_on_coordinator;
+use libra_proto::registry::{ServerGroupSettings, ServerRecord, ServerState, Launch};
+use libra_service::{Defect, ErrorCode};
 
 /// An application fails when this many of its drivers have died before they could run statements.
 const MAX_FAILURES: u32 = 10;
@@ -34,8 +34,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     pub(super) now_ms: u64,
-    /// Whether this node looks after the application. The controller is the session's owner, or the leader if the
-    /// application has no session.
+    /// Whether this node looks after the application.
     pub(super) is_controller: bool,
     /// Whether `spark.launch.master` is set on this node.
     pub(super) has_master: bool,
@@ -53,6 +52,8 @@ pub(super) struct Observed {
     pub(super) unreachable: Option<Duration>,
     /// Time since the driver's last report to this node; `None` = this node has not begun to measure the time.
     pub(super) silence: Option<Duration>,
+    /// Why an elastic server runs nothing although its port is open.
+    pub(super) defect: Option<Defect>,
 }
 
 impl Observed {
@@ -108,7 +109,7 @@ pub(super) enum Act {
     FailUnreported,
     /// End the application for this reason. Its session continues in a new application.
     Replace(&'static str),
-    /// Run warm-up statements in a standby application.
+    /// Run warm-up statements on a server that has no session of its own.
     WarmUp,
     /// Try once to kill the driver with this id, and remove the application from the registry in any case.
     KillAndForget(String),
@@ -120,16 +121,16 @@ pub(super) enum Act {
 }
 
 /// Decides the next step for an application; `None` if there is nothing to do.
-pub(super) fn next_act(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
+pub(super) fn next_act(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     match application.state() {
-        ApplicationState::Starting => starting(application, observed),
-        ApplicationState::Ready => ready(application, observed),
-        ApplicationState::Ending => ending(application, observed),
-        ApplicationState::Unspecified => None,
+        ServerState::Starting => starting(application, observed),
+        ServerState::Ready => ready(application, observed),
+        ServerState::Ending => ending(application, observed),
+        ServerState::Unspecified => None,
     }
 }
 
-fn starting(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
+fn starting(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     let launch = application.launch.as_ref();
     if let (Some(launch), Some(process)) = (launch, &observed.process)
         && launch.attempt == process.attempt
@@ -154,12 +155,16 @@ fn starting(application: &ApplicationRecord, observed: &Observed) -> Option<Act>
     if !is_driver_gone {
         return None;
     }
+    if application.is_elastic() && application.driver.is_some() {
+        // The driver may still run, so it must count towards the group's maximum.
+        return Some(Act::Replace("its driver has stopped reporting"));
+    }
     Some(start_launch(observed, launch.failures))
 }
 
 /// Decides the next step for a starting application whose launch this node watches.
 fn launching(
-    application: &ApplicationRecord,
+    application: &ServerRecord,
     launch: &Launch,
     process: &Process,
     observed: &Observed,
@@ -167,7 +172,8 @@ fn launching(
     if let Some(exit) = &process.exit {
         let failures = launch.failures.saturating_add(1);
         let is_refused = exit.is_refusal && application.driver.is_none();
-        if is_refused || failures >= MAX_FAILURES {
+        // An elastic group counts its failed starts itself, and pauses between them.
+        if is_refused || application.is_elastic() || failures >= MAX_FAILURES {
             return Some(Act::Fail(exit.reason.clone()));
         }
         return Some(start_launch(observed, failures));
@@ -185,13 +191,13 @@ fn launching(
 
 fn start_launch(observed: &Observed, failures: u32) -> Act {
     if !observed.has_master {
-        let reason = "spark.launch.master is not set on the node that has the session";
+        let reason = "spark.launch.master is not set on the node that launches it";
         return Act::Fail(reason.to_owned());
     }
     Act::Launch(failures)
 }
 
-fn ready(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
+fn ready(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     let process = observed.process.as_ref();
     let has_exited = process.is_some_and(|process| process.is_driver && process.exit.is_some());
     if !observed.is_controller && !has_exited {
@@ -204,11 +210,16 @@ fn ready(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
     if observed.unreachable > limit && observed.silence > limit {
         return Some(Act::Replace("the machine of its driver cannot be reached"));
     }
+    match &observed.defect {
+        Some(_) if observed.silence > limit => return Some(Act::Replace("its driver answers nothing")),
+        Some(it) if it.code == ErrorCode::SparkUnusable && !application.warm => return Some(Act::Fail(it.problem.clone())),
+        _ => {}
+    }
     let is_cold = application.session_id.is_empty() && !application.warm;
     is_cold.then_some(Act::WarmUp)
 }
 
-fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
+fn ending(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     let age = observed.time_since(application.since_ms);
     let mut submission = recorded_submission(application);
     let mut is_responsible = observed.is_controller;
@@ -251,20 +262,20 @@ fn ending(application: &ApplicationRecord, observed: &Observed) -> Option<Act> {
 }
 
 /// Whether this node must go on watching its launch of an application.
-pub(super) fn needs_process(application: &ApplicationRecord, observed: &Observed) -> bool {
+pub(super) fn needs_process(application: &ServerRecord, observed: &Observed) -> bool {
     let Some(process) = &observed.process else {
         return false;
     };
     let is_running = process.exit.is_none();
     match application.state() {
-        ApplicationState::Starting | ApplicationState::Unspecified => {
+        ServerState::Starting | ServerState::Unspecified => {
             let launch = application.launch.as_ref();
             is_running || launch.is_none_or(|launch| launch.attempt != process.attempt)
         }
         _ if process.is_driver => is_running,
-        ApplicationState::Ready => false,
+        ServerState::Ready => false,
         // Until the registry has the driver's id, only this node knows it.
-        ApplicationState::Ending => {
+        ServerState::Ending => {
             let age = observed.time_since(application.since_ms);
             let may_print_id = is_running && age < SUBMISSION_TIMEOUT;
             let has_id = !process.progress.submission.is_empty();
@@ -273,32 +284,20 @@ pub(super) fn needs_process(application: &ApplicationRecord, observed: &Observed
     }
 }
 
-fn recorded_submission(application: &ApplicationRecord) -> &str {
+fn recorded_submission(application: &ServerRecord) -> &str {
     let launch = application.launch.as_ref();
     launch.map_or("", |launch| launch.submission.as_str())
 }
 
-/// Decides how many standby applications to launch and which to end. The goal is `wanted` standby applications with the
-/// settings `conf`, or none while a session's application waits for resources. Returns the applications that must end,
-/// and the number of applications to launch.
-pub(super) fn standby<'a>(
-    applications: &[&'a ApplicationRecord],
-    conf: &Conf,
-    wanted: usize,
-) -> (Vec<&'a ApplicationRecord>, usize) {
-    let (standby, taken): (Vec<_>, Vec<_>) = applications
-        .iter()
-        .copied()
-        .partition(|it| it.session_id.is_empty());
-    let lacks_resources = taken.into_iter().any(|it| !waits_for(it).is_empty());
-    let wanted = if lacks_resources { 0 } else { wanted };
-    let (current, mut excess): (Vec<_>, Vec<_>) = standby
-        .into_iter()
-        .filter(|it| it.state() != ApplicationState::Ending)
-        .partition(|it| it.conf == *conf);
-    let missing = wanted.saturating_sub(current.len());
-    excess.extend(current.into_iter().skip(wanted));
-    (excess, missing)
+/// Decides about the spare servers of an exclusive group. Returns the ids of those that stay, and how many to launch.
+pub(super) fn spares<'a>(servers: &[&'a ServerRecord], group: &ServerGroupSettings, is_current: impl Fn(&ServerRecord) -> bool) -> (Vec<&'a str>, usize) {
+    let taken = servers.iter().filter(|it| !it.session_id.is_empty()).count();
+    let wanted = (group.spare as usize).max((group.min as usize).saturating_sub(taken));
+    let current = servers.iter().filter(|it| it.is_spare() && is_current(it));
+    let kept: Vec<&str> = current.take(wanted).map(|it| it.id.as_str()).collect();
+    let room = (group.max as usize).saturating_sub(servers.len());
+    let missing = room.min(wanted - kept.len());
+    (kept, missing)
 }
 
 #[cfg(test)]
@@ -310,10 +309,10 @@ mod tests {
     /// The application of a session, and what its controller observes. The node that has launched it is gone. `facts`
     /// lists the differences from this; `age` is the time since the launch and since the last change of state. Times
     /// are in seconds.
-    fn case(state: ApplicationState, facts: &str) -> (ApplicationRecord, Observed) {
-        let mut application = ApplicationRecord {
+    fn case(state: ServerState, facts: &str) -> (ServerRecord, Observed) {
+        let mut application = ServerRecord {
             session_id: "alice".to_owned(),
-            ..ApplicationRecord::default()
+            ..ServerRecord::default()
         };
         application.set_state(state);
         let mut launch = Launch::default();
@@ -364,7 +363,7 @@ mod tests {
     }
 
     /// Each row: what happens, the facts for [`case`], and the next step.
-    fn check(state: ApplicationState, rows: &[(&str, &str, Option<Act>)]) {
+    fn check(state: ServerState, rows: &[(&str, &str, Option<Act>)]) {
         for (what, facts, expected) in rows {
             let (application, observed) = case(state, facts);
             let act = next_act(&application, &observed);
@@ -409,7 +408,7 @@ mod tests {
             ("it is dead", "driver silent=31 failures=3", launch(3)),
             ("its launcher hears it", "driver silent=99 launcher-up", None),
         ];
-        check(ApplicationState::Starting, &rows);
+        check(ServerState::Starting, &rows);
     }
 
     #[test]
@@ -428,7 +427,7 @@ mod tests {
             ("the tenth driver dies", "submit exit failures=9", fail("why")),
             ("it was an older one", "submit exit old-launch", None),
         ];
-        check(ApplicationState::Starting, &rows);
+        check(ServerState::Starting, &rows);
     }
 
     #[test]
@@ -450,7 +449,7 @@ mod tests {
             ("it is warm", "standby warm", None),
             ("others leave it cold", "standby other-controller", None),
         ];
-        check(ApplicationState::Ready, &rows);
+        check(ServerState::Ready, &rows);
     }
 
     #[test]
@@ -481,13 +480,13 @@ mod tests {
             ("it hangs", "id=d driver age=16", kill("d")),
             ("its port is closed", "id=d driver refused=2", Some(Act::Forget)),
         ];
-        check(ApplicationState::Ending, &rows);
+        check(ServerState::Ending, &rows);
     }
 
     #[test]
     #[rustfmt::skip]
     fn a_launch_is_dropped_when_it_is_of_no_more_use() {
-        use ApplicationState::{Ending, Ready, Starting};
+        use ServerState::{Ending, Ready, Starting};
         for (what, state, facts, is_needed) in [
             ("it starts a driver", Starting, "submit", true),
             ("it has ended", Starting, "submit exit", false),
@@ -509,32 +508,29 @@ mod tests {
     }
 
     #[test]
-    fn as_many_applications_stand_by_as_wanted() {
-        let application = |facts: &str, memory: &str| {
-            let (mut application, _) = case(ApplicationState::Starting, facts);
-            application.conf = Conf::from([("memory".to_owned(), memory.to_owned())]);
-            application
-        };
-        let taken = application("", "1g");
-        let mut waiting = taken.clone();
-        waiting.launch.get_or_insert_default().waits_for = "room".to_owned();
-        let (one, two) = (
-            application("standby", "1g"),
-            application("standby warm", "1g"),
-        );
-        let old = application("standby", "2g");
-        let mut ended = one.clone();
-        ended.set_state(ApplicationState::Ending);
-        for (what, applications, excess, missing) in [
-            ("all are there", vec![&taken, &one, &two], vec![], 0),
-            ("one was taken", vec![&taken, &one], vec![], 1),
-            ("settings have changed", vec![&old, &one], vec![&old], 1),
-            ("there are too many", vec![&one, &two, &one], vec![&one], 0),
-            ("a session waits", vec![&waiting, &one], vec![&one], 0),
-            ("one ends", vec![&ended, &one], vec![], 1),
+    fn a_group_has_its_spare_servers_within_min_and_max() {
+        let server = |facts| case(ServerState::Ready, facts).0;
+        let (taken, spare, outdated) = (server(""), server("standby warm"), server("standby"));
+        let group = ServerGroupSettings { min: 2, max: 3, spare: 1, ..ServerGroupSettings::default() };
+        for (servers, kept, missing) in [
+            (vec![], 0, 2),
+            (vec![&taken, &spare], 1, 0),
+            (vec![&taken, &spare, &spare], 1, 0),
+            (vec![&taken, &outdated], 0, 1),
+            (vec![&taken, &taken, &taken], 0, 0),
         ] {
-            let changes = standby(&applications, &taken.conf, 2);
-            assert_eq!(changes, (excess, missing), "{what}");
+            let decided = spares(&servers, &group, |it| it.warm);
+            assert_eq!((decided.0.len(), decided.1), (kept, missing), "{servers:?}");
         }
+    }
+
+    #[test]
+    fn a_silent_server_is_lost_only_if_its_driver_does_not_report_either() {
+        let (server, mut observed) = case(ServerState::Ready, "");
+        observed.defect = Some(Defect::stopped("it answers nothing"));
+        observed.silence = Some(Duration::from_secs(2));
+        assert_eq!(next_act(&server, &observed), None);
+        observed.silence = Some(MAX_UNREACHABLE * 2);
+        assert!(matches!(next_act(&server, &observed), Some(Act::Replace(_))));
     }
 }

@@ -73,6 +73,17 @@ pub fn new_secret() -> (String, Vec<u8>) {
     (secret, hash)
 }
 
+/// Returns a hash of the plug-in, and of all in this node's file that shapes a server.
+pub fn launch_hash(config: &Config) -> String {
+    let (spark, launch) = (&config.spark, &config.spark.launch);
+    let settings = (&spark.conf, &spark.catalog, &launch.master, &launch.jar, &launch.conf, &launch.limits);
+    let mut hash = Sha256::new_with_prefix(format!("{settings:?}"));
+    for (_, source) in libra_spark_plugin::SOURCES {
+        hash.update(source);
+    }
+    format!("{:x}", hash.finalize())
+}
+
 /// Why a driver was not submitted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum SubmitError {

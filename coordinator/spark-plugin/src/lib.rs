@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::{env, fs, io, process};
 
 /// The files that `build.sh` needs: path and content.
-const SOURCES: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/sources.rs"));
+pub const SOURCES: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/sources.rs"));
 
 /// Returns the jar that a release of Libra has for the Spark in `spark_home`, if there is one. The jars are in
 /// `../share/libra`, seen from this program's folder.

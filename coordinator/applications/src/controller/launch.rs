@@ -5,12 +5,14 @@ use std::sync::Arc;
 use libra_actors::ports::RegistryPort as _;
 use libra_config::{Config, Manager, STOP_SETTINGS};
 use libra_launch::{Conf, LaunchSpec, new_secret};
-use libra_proto::registry::{ApplicationRecord, Launch, SchedulingMode};
-use libra_service::put_application;
+use libra_proto::registry::{ServerRecord, Launch, SchedulingMode, NoteLaunchHash, command};
+use libra_service::put_server;
 
 use super::Controller;
 use super::attempt::Attempt;
 
+/// Tells the plug-in that sessions of many users share the server.
+const SHARED_SERVER: &str = "spark.libra.sharedServer";
 const JAVA_OPTIONS: &str = "spark.driver.extraJavaOptions";
 /// Java options of every driver:
 /// - `--add-opens`: spark-submit sets these options only for drivers on its own machine. Without `java.nio` and
@@ -21,11 +23,23 @@ const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \
      --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.util=ALL-UNNAMED -XX:+ExitOnOutOfMemoryError";
 
 impl Controller {
+    /// Tells the registry with what this node would launch servers. Once all nodes agree, other servers are replaced.
+    pub(super) async fn report_launch_hash(&self) {
+        let is_news = self.registry.view(|registry| {
+            let node = registry.node(self.registry.node_id());
+            registry.has_server_groups() && node.is_some_and(|it| it.launch_hash != self.launch_hash)
+        });
+        if is_news {
+            let hash = self.launch_hash.clone();
+            self.propose(command::Kind::NoteLaunchHash(NoteLaunchHash { hash })).await;
+        }
+    }
+
     /// Launches a server. `failures` is the number of its drivers that have died during startup.
     pub(super) async fn launch(
         &mut self,
         config: &Config,
-        application: &ApplicationRecord,
+        application: &ServerRecord,
         failures: u32,
     ) {
         let (secret, secret_hash) = new_secret();
@@ -38,16 +52,21 @@ impl Controller {
             boot_id: self.identity.boot_id(),
             at_ms: self.service.now_ms(),
             secret_hash,
+ launch_hash: if self.registry.view(|it| it.has_server_groups()) { self.launch_hash.clone() } else { String::new() },
             ..Launch::default()
         };
-        let application = ApplicationRecord {
+        let mut application = ServerRecord {
             launch: Some(launch),
             driver: None,
             ..application.clone()
         };
         // Before the submission, the registry must show that a driver may exist.
-        if !self.propose(put_application(application.clone())).await {
+        if !self.propose(put_server(application.clone())).await {
             return;
+        }
+        let is_shared = application.is_elastic();
+        if is_shared {
+            application.conf.insert(SHARED_SERVER.to_owned(), "true".to_owned());
         }
         let (id, session_id) = (application.id, application.session_id);
         tracing::info!(
@@ -57,6 +76,7 @@ impl Controller {
             "launching a Spark application"
         );
         let name = match session_id.as_str() {
+            _ if is_shared => format!("libra {id}"),
             "" => "libra standby".to_owned(),
             session => format!("libra {session}"),
         };

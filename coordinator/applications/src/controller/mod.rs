@@ -2,7 +2,8 @@
 
 mod attempt;
 mod launch;
-mod standby;
+mod spares;
+mod warm_up;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,12 +16,11 @@ use libra_actors::spark::ClientOptions;
 use libra_config::Config;
 use libra_launch::Launcher;
 use libra_proto::registry::command::Kind as Change;
-use libra_proto::registry::{ApplicationRecord, ApplicationState, Driver, RemoveApplication};
-use libra_proto::types::SessionId;
+use libra_proto::registry::{ServerRecord, ServerState, Driver, RemoveServer};
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, NodeIdentity, PortState, RaftRegistry, end_failed_application,
-    end_lost_application, put_application,
+    BackgroundService, NodeIdentity, PortState, RaftRegistry, end_failed_server,
+    end_lost_server, put_server,
 };
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -50,7 +50,7 @@ pub async fn run(
     let mut controller = Controller {
         launcher: Arc::clone(&launcher),
         port_probe,
-        exits: Arc::default(),
+exits: Arc::default(), launch_hash: libra_launch::launch_hash(&service.config()),
         service,
         registry,
         identity,
@@ -59,7 +59,7 @@ pub async fn run(
         contacts: BTreeMap::new(),
         killings: BTreeMap::new(),
         warming: BTreeMap::new(),
-        missing_since: None,
+missing_since: BTreeMap::new(),
         submissions: BTreeSet::new(),
     };
     let _maintenance = launches
@@ -89,8 +89,10 @@ struct Controller {
     contacts: BTreeMap<String, Contact>,
     killings: BTreeMap<String, AbortOnDropHandle<()>>,
     warming: BTreeMap<String, AbortOnDropHandle<()>>,
-    /// When the number of standby applications fell below the wanted number; `None` = there are enough.
-    missing_since: Option<Instant>,
+    /// The exclusive groups that lack spare servers, and since when.
+    missing_since: BTreeMap<String, Instant>,
+    /// See [`libra_launch::launch_hash`].
+    launch_hash: String,
     /// The submission ids that the registry had at the last check.
     submissions: BTreeSet<String>,
 }
@@ -105,7 +107,7 @@ struct Contact {
 }
 
 struct Application {
-    record: ApplicationRecord,
+    record: ServerRecord,
     /// Whether this node is the application's controller.
     is_controller: bool,
 }
@@ -116,8 +118,8 @@ impl Controller {
         let is_leader = self.registry.leadership().borrow().is_some();
         let node = self.registry.node_id().0;
         let all: Vec<Application> = self.registry.view(|registry| {
-            let applications = registry.applications().map(|record| Application {
-                is_controller: session_owner(registry, record)
+            let applications = registry.launched_servers().map(|record| Application {
+                is_controller: registry.controller_of(record)
                     .map_or(is_leader, |owner| owner == node),
                 record: record.clone(),
             });
@@ -137,7 +139,10 @@ impl Controller {
             }
         }
         if is_leader {
-            self.stand_by(&config, &all).await;
+            self.keep_spares(&config).await;
+        }
+        if config.spark.launch.master.is_some() {
+            self.report_launch_hash().await;
         }
     }
 
@@ -151,13 +156,8 @@ impl Controller {
         let exists = |id: &str| known.contains_key(id);
         self.attempts.retain(|id, _| exists(id));
         self.killings.retain(|id, _| exists(id));
-        // The warm-up ends when a session takes the application, because it would slow the session's statements.
-        let stands_by = |id: &str| {
-            let mut records = all.iter().map(|it| &it.record);
-            records.any(|it| it.id == id && it.session_id.is_empty())
-        };
-        self.warming
-            .retain(|id, task| stands_by(id) && !task.is_finished());
+        let warms_up = |id: &str| self.registry.view(|registry| warm_up::is_wanted(registry, id));
+        self.warming.retain(|id, task| warms_up(id) && !task.is_finished());
         self.contacts
             .retain(|id, _| known.get(id.as_str()) == Some(&true));
     }
@@ -212,6 +212,7 @@ impl Controller {
             has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
             is_launcher_up: self.registry.is_up(launch.node_id, &launch.boot_id),
             process,
+ defect: self.service.options().endpoints.defect(&record.id),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
             silence: elapsed(contact.and_then(|contact| reported.max(contact.since))),
@@ -219,13 +220,13 @@ impl Controller {
     }
 
     /// Stops watching a launch that is over, and stops submitting the driver of a server that must end.
-    fn tend_process(&mut self, application: &ApplicationRecord, observed: &Observed) {
+    fn tend_process(&mut self, application: &ServerRecord, observed: &Observed) {
         let id = &application.id;
         let state = application.state();
         if !decide::needs_process(application, observed) {
             let process = observed.process.as_ref();
             let exit = process.and_then(|process| process.exit.as_ref());
-            if let Some(exit) = exit.filter(|_| state == ApplicationState::Starting) {
+            if let Some(exit) = exit.filter(|_| state == ServerState::Starting) {
                 tracing::warn!(
                     application = id,
                     session_id = application.session_id,
@@ -234,7 +235,7 @@ impl Controller {
                 );
             }
             self.attempts.remove(id);
-        } else if state == ApplicationState::Ending
+        } else if state == ServerState::Ending
             && let Some(attempt) = self.attempts.get(id)
         {
             attempt.unwanted.cancel();
@@ -245,7 +246,7 @@ impl Controller {
     async fn carry_out(
         &mut self,
         config: &Config,
-        application: &ApplicationRecord,
+        application: &ServerRecord,
         act: Act,
     ) -> Option<Change> {
         let id = &application.id;
@@ -259,9 +260,9 @@ impl Controller {
                 let launch = application.launch.get_or_insert_default();
                 launch.submission = progress.submission;
                 launch.waits_for = progress.waits_for;
-                return Some(put_application(application));
+                return Some(put_server(application));
             }
-            Act::Fail(reason) => return Some(end_failed_application(application, &reason)),
+            Act::Fail(reason) => return Some(end_failed_server(application, &reason)),
             Act::FailUnreported => {
                 let own = self.service.rest_urls(self.registry.node_id().0);
                 let reason = format!(
@@ -270,7 +271,7 @@ impl Controller {
                     own.join(", "),
                     REPORT_TIMEOUT.as_secs()
                 );
-                return Some(end_failed_application(application, &reason));
+                return Some(end_failed_server(application, &reason));
             }
             Act::Replace(reason) => {
                 tracing::warn!(
@@ -281,7 +282,7 @@ impl Controller {
                 );
                 let now_ms = self.service.now_ms();
                 let end = |registry: &Registry| {
-                    end_lost_application(registry, application, reason, now_ms)
+                    end_lost_server(registry, application, reason, now_ms)
                 };
                 return Some(self.registry.view(end));
             }
@@ -307,7 +308,7 @@ impl Controller {
             Act::Forget => true,
         };
         let id = id.clone();
-        is_gone.then(|| Change::RemoveApplication(RemoveApplication { id }))
+        is_gone.then(|| Change::RemoveServer(RemoveServer { id }))
     }
 
     /// Proposes a change of an application. Returns whether the registry has applied the change. A proposal fails if
@@ -325,12 +326,6 @@ impl Controller {
             }
         }
     }
-}
-
-/// The node that owns the session of an application; `None` if the application has no session.
-fn session_owner(registry: &Registry, application: &ApplicationRecord) -> Option<u64> {
-    let session = application.session_id.parse::<SessionId>().ok()?;
-    registry.session(&session).map(|session| session.owner_node)
 }
 
 async fn port_state(probe: PortProbe, driver: &Driver) -> PortState {

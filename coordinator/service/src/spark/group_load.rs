@@ -58,9 +58,6 @@ impl GroupLoad {
             servers,
             pools,
         };
-        let failed = registry
-            .server_group(name)
-            .and_then(|it| it.failed_starts.as_ref());
         let mut group = Group {
             limits: settings.map(|it| Limits {
                 min: it.min,
@@ -70,11 +67,7 @@ impl GroupLoad {
             }),
             usable_slots: reader.usable_slots(name),
             servers: reader.servers.iter().map(|it| reader.server(it)).collect(),
-            failed_starts: failed.map(|it| FailedStarts {
-                count: it.count,
-                ago_ms: reader.since(it.at_ms),
-                lacked_room: it.lacked_room,
-            }),
+failed_starts: Self::failed_starts(registry, name, now_ms),
             ..Group::default()
         };
         let mut sessions = Vec::new();
@@ -95,6 +88,12 @@ impl GroupLoad {
             }
         }
         Self { group, sessions }
+    }
+
+    /// The starts of a group that have failed in a row; `None` if the last one has succeeded.
+    pub fn failed_starts(registry: &Registry, name: &str, now_ms: u64) -> Option<FailedStarts> {
+        let failed = registry.server_group(name)?.failed_starts.as_ref()?;
+        Some(FailedStarts { count: failed.count, ago_ms: now_ms.saturating_sub(failed.at_ms), lacked_room: failed.lacked_room })
     }
 
     /// Whether Spark's cluster has no resources for the server.

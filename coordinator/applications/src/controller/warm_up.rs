@@ -1,0 +1,68 @@
+//! Runs statements on a new server before users do, because its first statement takes seconds.
+
+use std::error::Error;
+use std::time::Duration;
+
+use libra_actors::ports::RegistryPort as _;
+use libra_actors::spark::{Client, ClientOptions};
+use libra_proto::registry::ServerRecord;
+use libra_raft::registry::Registry;
+use libra_service::{BackgroundService, RaftRegistry, end_failed_server, put_server};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Controller;
+
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// After this many failed warm-ups, the start of an elastic server has failed.
+const ATTEMPTS: usize = 3;
+/// With 14 rounds, taking over a session costs less than a second. With 3 rounds, it costs twice as much.
+const ROUNDS: usize = 14;
+
+/// Whether the warm-up of a server should go on. It would slow the statements of sessions, but an elastic server needs
+/// its first round to become ready.
+pub(super) fn is_wanted(registry: &Registry, id: &str) -> bool {
+    registry.server(id).is_some_and(|it| it.is_spare() || it.takes_sessions() && !(it.warm && registry.is_server_in_use(id)))
+}
+
+impl Controller {
+    /// Does nothing if the warm-up has already begun.
+    pub(super) fn warm_up(&mut self, id: &str) {
+        if !self.warming.contains_key(id) && self.registry.view(|it| is_wanted(it, id)) {
+            let task = run(self.service.clone(), self.registry.clone(), id.to_owned(), self.client);
+            self.warming.insert(id.to_owned(), AbortOnDropHandle::new(tokio::spawn(task)));
+        }
+    }
+}
+
+/// If this ends before the server is warm, the next check starts it again.
+async fn run(service: BackgroundService, registry: RaftRegistry, id: String, options: ClientOptions) {
+    let record = || registry.view(|it| it.server(&id).cloned()).filter(|it| it.session_id.is_empty());
+    let first_rounds = if record().is_some_and(|it| it.is_elastic()) { 1 } else { ROUNDS };
+    let mut reason = String::new();
+    for _ in 0..ATTEMPTS {
+        match (run_rounds(&service, &id, options, first_rounds).await, record()) {
+            (_, None) => return,
+            (Ok(()), Some(record)) => {
+                let _ = registry.propose(put_server(ServerRecord { warm: true, ..record })).await;
+                if first_rounds < ROUNDS && registry.view(|it| it.server(&id).is_some_and(|it| it.warm)) {
+                    let _ = run_rounds(&service, &id, options, ROUNDS - first_rounds).await;
+                }
+                return;
+            }
+            (Err(error), _) => reason = format!("its first statement has failed: {error}"),
+        }
+        tracing::warn!(server = id, reason, "a new Spark server is not warm");
+        sleep(RETRY_DELAY).await;
+    }
+    // The first server of a group can have work already, and must not end under it.
+    let is_idle = registry.view(|it| it.running_statements().all(|it| it.endpoint != id));
+    if let Some(record) = record().filter(|it| it.is_elastic() && is_idle) {
+        let _ = registry.propose(end_failed_server(&record, &reason)).await;
+    }
+}
+
+async fn run_rounds(service: &BackgroundService, id: &str, options: ClientOptions, rounds: usize) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let endpoint = service.options().endpoints.find(id)?;
+    Ok(Client::new(&endpoint, options)?.warm_up(rounds).await?)
+}
