@@ -83,14 +83,14 @@ class Reads:
             if step.kind != "read":
                 outcome = schema.run(step.code, names) if is_defined(step.code, names) else None
                 if step.kind.startswith("definition of ") and not isinstance(outcome, Failure):
-                    definitions[user, step.kind.split()[-1]] = (step.code, layout(schema, oracle))
+                    definitions[user, step.kind.split()[-1]] = (step.code, layout(schema, oracle), inferred_types(schema, step.code, oracle))
                 if step.kind == "write of a program":
                     refresh_all(schema, names, "alice")
                 continue
             name = next((it for it in TEMPORARY if it in step.code), None)
             if name and (user, name) not in definitions:
                 continue
-            code, old_layout = definitions.get((user, name), ("None", None))
+            code, old_layout, old_types = definitions.get((user, name), ("None", None, None))
 
             def ask_oracle(code=code, step=step):
                 if "total()" in step.code:
@@ -103,6 +103,8 @@ class Reads:
             if isinstance(wanted, Failure) and isinstance(found, Failure):
                 counts["reads that failed on both sides"] += 1
             elif wanted != found and name and old_layout != layout(schema, oracle):
+                count_known(counts, "A temporary view keeps the layout of its table")
+            elif is_refused(found) and old_types != inferred_types(schema, code, oracle):
                 count_known(counts, "A temporary view keeps the layout of its table")
             elif wanted != found:
                 kind = f"{describe(found)} of a read in place of {describe(wanted)}"
@@ -131,6 +133,16 @@ def refresh_all(schema, names, user):
 def is_defined(code, names):
     """Shrinking can remove the line that defines a DataFrame."""
     return all(name in names for name in re.findall(r"^kept_by_\w+(?=\.)", code))
+
+
+def is_refused(outcome):
+    return isinstance(outcome, Failure) and "The partition columns of" in outcome.message
+
+
+def inferred_types(schema, definition, names):
+    """The types that Spark infers now for a definition that reads a folder. None for other definitions."""
+    read = re.search(r"\w+\.read\..*?\.load\(.*?[\"']\)", definition)
+    return read and schema.run(f"{read[0]}.dtypes", names)
 
 
 def layout(schema, names):

@@ -521,10 +521,22 @@ def a_view_of_another_schema_follows_its_table(it):
 
 @case("with_the_plug_in")
 def a_view_of_a_folder_with_other_partition_columns_fails(it):
-    add_file(it.folder / "day=1", 1)
-    it.ana.read.parquet(str(it.folder)).createOrReplaceTempView("by_day")
-    (it.folder / "day=1").rename(it.folder / "hour=1")
-    fails(it.ana.table("by_day").collect, "Create the DataFrame or view again")
+    def view_after_change(before, after, schema="id BIGINT"):
+        folder = it.folder / uuid.uuid4().hex
+        add_file(folder / before, 1)
+        it.ana.read.schema(schema).parquet(str(folder)).createOrReplaceTempView("by_day")
+        shutil.rmtree(folder)
+        add_file(folder / after, 2)
+        return it.ana.table("by_day")
+
+    advice = "Create the DataFrame or view again"
+    for v1_sources in ["", "parquet"]:
+        it.ana.conf.set("spark.sql.sources.useV1SourceList", v1_sources)
+        for change in [("day=__HIVE_DEFAULT_PARTITION__", "day=a"), ("day=1", "hour=1"), ("day=1", "day=2025-01-01"), ("day=1", "")]:
+            fails(view_after_change(*change).collect, advice)
+        equal(view_after_change("day=1", "day=2").collect(), [(2, 2)], "with the same type")
+        equal(view_after_change("day=1", "day=a", "id BIGINT, day STRING").collect(), [(2, "a")], "with a given type")
+    fails(view_after_change("", "day=1", "id BIGINT, day INT").collect, advice)
 
 
 @case("as_in_plain_spark")

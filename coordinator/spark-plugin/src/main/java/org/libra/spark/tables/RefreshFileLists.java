@@ -2,11 +2,13 @@ package org.libra.spark.tables;
 
 import com.google.common.collect.MapMaker;
 import java.io.IOException;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
@@ -23,6 +25,9 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.types.NullType;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
@@ -142,14 +147,16 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
         FileIndex replacement = node instanceof LogicalRelation table ? newList(table) : null;
         if (replacement != null) {
           LISTED_FOR.put(replacement, wanted);
-          return withList((LogicalRelation) node, replacement);
+          LogicalPlan replaced = withList((LogicalRelation) node, replacement);
+          checkPartitionColumns(replaced);
+          return replaced;
         }
         if (refresh(node, session)) {
           LISTED_FOR.put(list, wanted);
         }
       }
-      if (REFRESHED.contains(list) && node instanceof LogicalRelation table) {
-        checkPartitionColumns(table);
+      if (REFRESHED.contains(list)) {
+        checkPartitionColumns(node);
       }
       return node;
     }
@@ -181,20 +188,52 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
 
   /**
    * For a read by path, throws if the folder's partition columns have changed since planning. Spark
-   * would otherwise return the new columns' values under the old column names.
+   * would otherwise return values under the wrong name, or read them as the wrong type.
    */
-  private static void checkPartitionColumns(LogicalRelation table) {
-    HadoopFsRelation files = (HadoopFsRelation) table.relation();
-    if (table.catalogTable().isDefined() || files.partitionSchema().isEmpty()) {
-      return;
-    }
-    String planned = files.partitionSchema().catalogString();
-    String present = files.location().partitionSchema().catalogString();
-    if (!planned.equalsIgnoreCase(present) && files.location().inputFiles().length > 0) {
+  private void checkPartitionColumns(LogicalPlan node) {
+    FileIndex list = listOf(node);
+    if (tableOf(node) == null
+        && !fits(node, list.partitionSchema())
+        && list.inputFiles().length > 0) {
       throw new IllegalStateException(
-          "The partition columns of %s have changed from %s to %s. Create the DataFrame or view again."
-              .formatted(files.location().rootPaths().mkString(", "), planned, present));
+          "The partition columns of %s have changed to %s, which does not fit %s. Create the DataFrame or view again."
+              .formatted(
+                  list.rootPaths().mkString(", "),
+                  list.partitionSchema().catalogString(),
+                  node.schema().catalogString()));
     }
+  }
+
+  /**
+   * Returns whether a file source reads the right values from a folder with these partition
+   * columns.
+   */
+  private boolean fits(LogicalPlan node, StructType partitions) {
+    if (node instanceof LogicalRelation table) {
+      // A V1 source takes partition values by position, and all other columns from the files.
+      StructType planned = ((HadoopFsRelation) table.relation()).partitionSchema();
+      return planned.isEmpty()
+          ? Arrays.stream(partitions.fields())
+              .flatMap(it -> namedLike(it, node.schema()))
+              .findAny()
+              .isEmpty()
+          : planned.catalogString().equalsIgnoreCase(partitions.catalogString());
+    }
+    // A V2 source looks for each column by name, first among the partition columns.
+    FileTable table = (FileTable) ((DataSourceV2Relation) node).table();
+    return Arrays.stream(table.schema().fields())
+        .allMatch(
+            planned ->
+                Stream.concat(
+                        namedLike(planned, partitions), namedLike(planned, table.dataSchema()))
+                    .limit(1)
+                    .anyMatch(found -> found.dataType().sameType(planned.dataType())));
+  }
+
+  private Stream<StructField> namedLike(StructField column, StructType schema) {
+    var resolver = session.sessionState().conf().resolver();
+    return Arrays.stream(schema.fields())
+        .filter(it -> (Boolean) resolver.apply(it.name(), column.name()));
   }
 
   /**
@@ -254,11 +293,17 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     // Spark reads the output of a streaming query with a MetadataLogFileIndex, which ignores
     // refresh().
     if (files.location() instanceof MetadataLogFileIndex old) {
+      // A partition column with only NULLs has the type VOID. Spark must infer it again, because it
+      // would turn each new value into NULL.
+      StructField[] typed =
+          Arrays.stream(files.schema().fields())
+              .filter(it -> !(it.dataType() instanceof NullType))
+              .toArray(StructField[]::new);
       return new MetadataLogFileIndex(
           files.sparkSession(),
           old.rootPaths().head(),
           files.options(),
-          Option.apply(files.schema()));
+          Option.apply(new StructType(typed)));
     }
     // With manageFilesourcePartitions=false, refresh() does not find a Hive table's new partitions.
     if (files.location() instanceof InMemoryFileIndex old
