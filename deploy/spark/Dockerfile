@@ -42,6 +42,9 @@ COPY deploy/spark/lake.py /lake.py
 ARG LAKE=""
 # hadolint ignore=SC2086
 RUN if [ -n "$LAKE" ]; then python3 /lake.py "$SPARK_HOME" $LAKE; fi
+# The class archive is valid only while the jars keep their times. Layers round them, and `deploy/release` sets them.
+ARG SOURCE_DATE_EPOCH
+RUN touch -d "@${SOURCE_DATE_EPOCH:-946684800}" "$SPARK_HOME"/jars/*.jar
 COPY coordinator/spark-plugin /src
 # The link has the earlier name of the jar, which settings and coordinators still use.
 RUN /src/build.sh /opt/libra/libra-spark.jar && ln -s libra-spark.jar /opt/libra/libra-spark-pools.jar
@@ -60,7 +63,11 @@ ENV SPARK_HOME=/opt/spark PYSPARK_PYTHON=/opt/python/bin/python
 COPY --from=build /opt/python /opt/python
 COPY --from=build /opt/venv/lib/python3.11/site-packages/pyspark /opt/spark
 COPY --from=build /opt/libra /opt/libra
-COPY deploy/spark/start.sh /opt/libra/start.sh
+COPY deploy/spark/start.sh deploy/spark/class_archive.py /opt/libra/
+# With this Java, servers, drivers and executors start faster (deploy/docs/start-time.md).
+RUN home="$(python3 /opt/libra/class_archive.py /opt/spark /opt/libra/libra-spark.jar /opt/libra)" \
+    && ln -s "$home" /opt/libra/java
+ENV JAVA_HOME=/opt/libra/java PATH=/opt/libra/java/bin:${PATH:-/usr/sbin:/usr/bin:/sbin:/bin}
 USER 10002:10002
 WORKDIR /var/lib/spark
 VOLUME /var/lib/spark

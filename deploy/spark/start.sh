@@ -14,7 +14,6 @@ driver)
   ;;
 executor)
   options=()
-  defaults="${SPARK_CONF_DIR:-$SPARK_HOME/conf}/spark-defaults.conf"
   for name in "${!SPARK_JAVA_OPT_@}"; do
     options+=("${!name}")
   done
@@ -30,6 +29,7 @@ java)
   ;;
 *)
   options=()
+  defaults="${SPARK_CONF_DIR:-$SPARK_HOME/conf}/spark-defaults.conf"
   if [[ ! " $* ${MASTER:+--master}" =~ --master|spark\.master|--properties-file ]] &&
     ! grep -qs '^spark\.master' "$defaults"; then
     # Java knows the container's limit of processors, which nproc does not.

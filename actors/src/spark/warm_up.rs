@@ -7,7 +7,7 @@ use libra_proto::registry::{SessionObject, SessionStateRecord};
 use uuid::Uuid;
 
 use super::client::Client;
-use super::error::SparkError;
+use super::error::{SparkError, SparkErrorKind};
 use super::session::SparkSession;
 
 /// Creates one object of each kind that sessions have.
@@ -23,6 +23,14 @@ const QUERIES: [&str; 3] = [
     "SHOW TABLES",
     "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part",
 ];
+/// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no right and
+/// leave nothing behind. The table does not exist: only its lookup counts.
+const CATALOG: [&str; 4] = [
+    "SHOW SCHEMAS",
+    "DESCRIBE TABLE libra_warm_up",
+    "CREATE TEMPORARY VIEW libra_files (id BIGINT, name STRING) USING parquet",
+    "SELECT name, sum(id) FROM libra_files WHERE id > 0 GROUP BY name",
+];
 /// Number of copies of each view and function in the restored state. The JVM compiles only code that has run often.
 const COPIES: usize = 25;
 /// Warms up Spark's analyzer, which runs for each view of a DataFrame that is restored.
@@ -32,7 +40,8 @@ const ANALYSES_PER_ROUND: usize = 10;
 
 impl Client {
     /// Runs typical statements on the server, and restores a typical session there. Both use temporary Spark sessions.
-    /// The more `rounds`, the more of Spark's code the JVM compiles. A round takes Spark about a second.
+    /// The more `rounds`, the more of Spark's code the JVM compiles. A round takes Spark about a second. The catalog
+    /// is warmed up before the first round.
     ///
     /// # Errors
     /// When Spark gives no answer, or refuses a statement.
@@ -49,6 +58,15 @@ impl Client {
                 objects: changes.objects.iter().flat_map(copies).collect(),
                 ..SessionStateRecord::default()
             });
+        }
+        for sql in CATALOG {
+            match run(&session, &[sql]).await {
+                // Catalogs and rights differ. A refusal does not mean that the server is unfit.
+                Err(error) if error.kind == SparkErrorKind::Statement => {
+                    tracing::debug!(sql, %error, "Spark has refused a statement of the warm-up");
+                }
+                result => result?,
+            }
         }
         session.release_session().await?;
         for _ in 0..rounds {

@@ -34,5 +34,6 @@ pub(crate) fn environment(
         ("SPARK_LIBRA_PARENT", std::process::id().to_string()),
     ];
     variables.extend(catalog(settings));
+    variables.extend(pyspark.java_variable());
     variables
 }

@@ -29,6 +29,15 @@ pub(crate) struct Pyspark {
     pub(crate) python: PathBuf,
     /// The folder to which `SPARK_HOME` must be set.
     pub(crate) home: PathBuf,
+    /// The Java with the class archive; `None` = the machine's own.
+    pub(crate) java_home: Option<PathBuf>,
+}
+
+impl Pyspark {
+    /// The environment variable that selects the Java with the class archive.
+    pub(crate) fn java_variable(&self) -> Option<(&'static str, String)> {
+        Some(("JAVA_HOME", self.java_home.as_ref()?.display().to_string()))
+    }
 }
 
 /// Name of the folder for the virtual environment, in the cache folder.
@@ -170,6 +179,7 @@ fn installed(venv: &Path) -> Option<Pyspark> {
     Some(Pyspark {
         python: venv.join("bin/python"),
         home,
+        java_home: None,
     })
 }
 

@@ -5,7 +5,8 @@
 //! coordinators; [`login`] finds the token if the coordinators require one; [`examples`] creates tables and prints
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
-//! [`lake`] adds a table format and an object store to Spark, if the options ask for them.
+//! [`lake`] adds a table format and an object store to Spark, if the options ask for them. [`class_archive`] makes
+//! later starts faster.
 //!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
@@ -14,6 +15,7 @@
 //! and all these processes listen only on 127.0.0.1.
 
 mod batches;
+mod class_archive;
 mod examples;
 mod install;
 mod lake;
@@ -42,6 +44,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+use class_archive::MissingArchive;
 use install::Pyspark;
 use metastore::Metastore;
 use nodes::Nodes;
@@ -136,7 +139,7 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
 }
 
 /// Starts Spark and the coordinators, and waits for their end. `pyspark` is `None` if another Spark is used.
-fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
+fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
     let plugin = pyspark.as_ref().and_then(spark::build_plugin);
     if stop.is_requested() {
         return Ok(());
@@ -144,6 +147,10 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     let libra = std::env::current_exe().context("cannot find out where this program is")?;
     let mut settings = Settings::read(&libra, options)?;
     let _lock = lock(&settings.data_dir, stop)?;
+    let archive = pyspark
+        .as_mut()
+        .zip(plugin.as_deref())
+        .and_then(|(pyspark, plugin)| class_archive::prepare(pyspark, plugin, &settings.data_dir));
     let examples = examples::TABLES.map(|(name, _)| name);
     let pyspark = pyspark
         .map(|pyspark| lake::prepare(pyspark, options, &mut settings, &examples, stop))
@@ -181,15 +188,20 @@ fn start_all(pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result
     {
         return Ok(());
     }
-    let served = serve(
+    let nodes = Nodes::start(
         &libra,
         options,
         &settings,
-        &mut backend,
-        metastore.as_mut(),
+        &backend.environment(),
         &mut ports,
-        stop,
     );
+    let served = nodes.and_then(|mut nodes| {
+        let result = examples::prepare(&libra, options, &settings, &mut nodes, &backend, stop)
+            .and_then(|()| watch(&mut nodes, &mut backend, metastore.as_mut(), archive, stop));
+        say("stopping");
+        nodes.stop();
+        result
+    });
     backend.stop();
     if let Some(metastore) = metastore {
         metastore.server.stop();
@@ -234,33 +246,18 @@ fn lock(data: &Path, stop: &Stop) -> Result<File> {
     Ok(lock)
 }
 
-/// Runs the coordinators until a signal arrives, or until all of them have ended.
-fn serve(
-    libra: &Path,
-    options: &Options,
-    settings: &Settings,
-    backend: &mut Backend,
-    metastore: Option<&mut Metastore>,
-    ports: &mut ports::Ports,
-    stop: &Stop,
-) -> Result<()> {
-    let mut nodes = Nodes::start(libra, options, settings, &backend.environment(), ports)?;
-    let result = examples::prepare(libra, options, settings, &mut nodes, backend, stop)
-        .and_then(|()| watch(&mut nodes, backend, metastore, stop));
-    say("stopping");
-    nodes.stop();
-    result
-}
-
+/// Keeps Spark running until a signal arrives, or until all coordinators have ended.
 fn watch(
     nodes: &mut Nodes,
     backend: &mut Backend,
     mut metastore: Option<&mut Metastore>,
+    mut archive: Option<MissingArchive>,
     stop: &Stop,
 ) -> Result<()> {
     while !stop.is_requested() {
         nodes.report_ended(false)?;
         backend.keep_running()?;
+        archive.take_if(|archive| archive.make());
         if let Some(metastore) = &mut metastore {
             metastore.server.keep_running()?;
         }

@@ -68,6 +68,7 @@ impl Metastore {
         command
             .current_dir(&folder)
             .env("SPARK_HOME", &pyspark.home)
+            .envs(pyspark.java_variable())
             .env_remove("SPARK_CONF_DIR");
         Ok(Self {
             server: Server::start("the metastore", command, port, log, &settings.data_dir)?,

@@ -83,6 +83,7 @@ impl Spark {
             .args(["--class", SERVER_CLASS, "spark-internal"])
             .current_dir(&folder)
             .env("SPARK_HOME", &pyspark.home)
+            .envs(pyspark.java_variable())
             .env("SPARK_LOCAL_IP", "127.0.0.1")
             .env("PYSPARK_PYTHON", &pyspark.python);
         for of_another_spark in ["SPARK_CONF_DIR", "SPARK_REMOTE", "PYSPARK_SUBMIT_ARGS"] {

@@ -36,8 +36,8 @@ pub(crate) struct Standalone {
     ui_port: u16,
     submission_port: u16,
     home: PathBuf,
-    /// Environment variables that tell the coordinators where the catalog is.
-    catalog: Vec<(&'static str, String)>,
+    /// Environment variables that tell the coordinators where the catalog and Java are.
+    variables: Vec<(&'static str, String)>,
 }
 
 impl Standalone {
@@ -68,6 +68,7 @@ impl Standalone {
                 .args(arguments)
                 .current_dir(&folder)
                 .env("SPARK_HOME", &pyspark.home)
+                .envs(pyspark.java_variable())
                 .env("SPARK_LOCAL_IP", "127.0.0.1")
                 .env(
                     "SPARK_MASTER_OPTS",
@@ -99,7 +100,10 @@ impl Standalone {
             ui_port,
             submission_port,
             home: pyspark.home.clone(),
-            catalog: catalog(settings),
+            variables: catalog(settings)
+                .into_iter()
+                .chain(pyspark.java_variable())
+                .collect(),
         };
         let began = Instant::now();
         while !cluster.has_worker() {
@@ -138,7 +142,7 @@ impl Standalone {
             ("LIBRA_SPARK_LAUNCH_CONFIG", conf),
             ("SPARK_LOCAL_IP", "127.0.0.1".to_owned()),
         ];
-        variables.extend(self.catalog.iter().cloned());
+        variables.extend(self.variables.iter().cloned());
         variables
     }
 

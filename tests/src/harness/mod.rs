@@ -59,7 +59,7 @@ pub use process::{GroupProcess, Signal};
 pub use provider::IdentityProvider;
 pub use proxy::{Flow, Links};
 pub use pyspark::{pyspark, run_users, tokens_of_users};
-pub use spark::{SharedSpark, SparkBuilder, SparkServer};
+pub use spark::{SharedSpark, SparkBuilder, SparkServer, build_plugin};
 pub use spark_rest::{SparkRest, Work};
 pub use standalone::{MasterApplication, MasterDriver, MasterView, Standalone};
 pub use store_proxy::{HeldRequest, StoreProxy};

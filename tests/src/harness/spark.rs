@@ -58,6 +58,7 @@ pub struct SparkBuilder {
     master: String,
     confs: Vec<(String, String)>,
     class_path: Vec<PathBuf>,
+    java_home: Option<PathBuf>,
     runs_python: bool,
     has_plugin: bool,
     is_thrift_server: bool,
@@ -111,6 +112,13 @@ impl SparkBuilder {
     #[must_use]
     pub fn class_path(mut self, entry: &Path) -> Self {
         self.class_path.push(entry.to_owned());
+        self
+    }
+
+    /// Runs the server with this `JAVA_HOME`.
+    #[must_use]
+    pub fn java_home(mut self, home: &Path) -> Self {
+        self.java_home = Some(home.to_owned());
         self
     }
 
@@ -196,7 +204,11 @@ pub(super) fn built_plugin() -> Option<String> {
     std::env::var("LIBRA_TEST_PLUGIN").ok()
 }
 
-fn build_plugin(folder: &Path) -> Result<PathBuf> {
+/// Returns the plug-in's jar. Builds it into `folder`, unless `tests/run` has built it.
+///
+/// # Errors
+/// If the build fails.
+pub fn build_plugin(folder: &Path) -> Result<PathBuf> {
     if let Some(jar) = built_plugin() {
         return Ok(jar.into());
     }
@@ -226,6 +238,7 @@ impl SparkServer {
             master: String::new(),
             confs: Vec::new(),
             class_path: Vec::new(),
+            java_home: None,
             runs_python: false,
             has_plugin: false,
             is_thrift_server: false,
@@ -236,6 +249,12 @@ impl SparkServer {
     #[must_use]
     pub fn endpoint(&self) -> String {
         format!("sc://127.0.0.1:{}", self.grpc)
+    }
+
+    /// The id of its process; `None` after [`Self::kill`].
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(GroupProcess::pid)
     }
 
     /// The port for clients.
@@ -312,6 +331,9 @@ impl SparkServer {
             .env("SPARK_SCALA_VERSION", "2.13")
             .env("SPARK_LOCAL_IP", "127.0.0.1")
             .args(["--master", &self.builder.master]);
+        if let Some(home) = &self.builder.java_home {
+            command.env("JAVA_HOME", home);
+        }
         if self.builder.runs_python {
             command.env("PYSPARK_PYTHON", python()?);
         }

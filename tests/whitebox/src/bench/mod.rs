@@ -22,6 +22,7 @@ pub mod reserves;
 pub mod reuse;
 pub mod security;
 pub mod spark;
+pub mod start;
 pub mod thrift;
 
 mod clients;

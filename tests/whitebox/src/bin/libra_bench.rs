@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
     applications, batches, big, cluster, connect, failover, flight, flood, history, idle, limits,
-    partitions, queue, reserves, reuse, security, spark, thrift,
+    partitions, queue, reserves, reuse, security, spark, start, thrift,
 };
 use tokio::runtime::Builder;
 
@@ -49,6 +49,8 @@ enum Benchmark {
     Flood(flood::Options),
     /// Direct Spark Connect and Libra in turn, on one real server.
     Spark(spark::Options),
+    /// From the launch of a Spark server to its first answer, with and without the class archive.
+    Start(start::Options),
     /// The memory of ten thousand idle sessions, on the stub.
     Idle(idle::Options),
     /// The time of a cancel, and of a 503 without a quorum, on the stub.
@@ -108,6 +110,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Partitions(options) => partitions::run(options).boxed_local(),
         Benchmark::Queue(options) => queue::run(options).boxed_local(),
         Benchmark::Security(options) => security::run(options).boxed_local(),
+        Benchmark::Start(options) => start::run(options).boxed_local(),
         Benchmark::Spark(options) => spark::run(options).boxed_local(),
     })
 }

@@ -89,7 +89,7 @@ fn statement(sql: &str) -> Result<Statement, SparkError> {
         "BEGIN" => block(rest),
         "INSERT" => insert(sql, rest),
         "USE" | "ALTER" | "REFRESH" | "CACHE" | "UNCACHE" | "TRUNCATE" | "DELETE" | "UPDATE"
-        | "MERGE" | "ANALYZE" | "RESET" | "CLEAR" => nothing(),
+        | "MERGE" | "ANALYZE" | "RESET" | "CLEAR" | "DECLARE" => nothing(),
         "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "VALUES" | "WITH" | "FROM" | "TABLE" => {
             one_text(plain)
         }

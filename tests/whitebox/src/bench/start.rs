@@ -1,0 +1,138 @@
+//! `libra-bench start`: from the launch of a Spark server to its first answers, with and without the class archive.
+//!
+//! The servers run in local mode, with the plug-in and a shared metastore. No cluster manager takes part.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Context as _, Result, ensure};
+use libra_actors::spark::{Client, ClientOptions, Endpoint};
+
+use super::process::cpu_seconds;
+use super::report::{Goal, Report};
+use super::sides::Direct;
+use libra_tests::figures::median;
+use libra_tests::harness::{Metastore, SparkServer, build_plugin};
+
+const PLAIN: &str = "plain";
+const ARCHIVE: &str = "with the archive";
+const WARM: &str = "with the archive and a warm-up";
+const FIRST_ANSWER: &str = "launch to SELECT 1";
+const FIRST_TABLE: &str = "first query on a table";
+const CLOCKS: [&str; 2] = ["time", "processor time"];
+
+/// How much is measured.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Options {
+    /// How often each kind of server starts.
+    #[arg(long, default_value_t = 3)]
+    pub turns: usize,
+    /// Keeps the archive in this folder for the next run [default: a temporary folder]
+    #[arg(long)]
+    pub cache: Option<PathBuf>,
+}
+
+/// Runs the benchmark with the Spark of `SPARK_HOME`. Needs a JDK for the plug-in.
+///
+/// # Errors
+/// If the archive cannot be made, a server does not start, or a statement fails.
+pub async fn run(options: &Options) -> Result<Report> {
+    let mut report = Report::begin("start")?;
+    let folder = tempfile::tempdir()?;
+    let plugin = build_plugin(folder.path())?;
+    let java = make_archive(&plugin, options.cache.as_deref().unwrap_or(folder.path()))?;
+    let metastore = Metastore::start().await?;
+    let builder = |side| {
+        let spark = metastore
+            .spark(SparkServer::builder())
+            .with_plugin_jar(&plugin);
+        // Real servers lack the options that make those of tests start faster.
+        let spark = spark.conf("spark.driver.extraJavaOptions", "");
+        if side == PLAIN {
+            spark
+        } else {
+            spark.java_home(&java)
+        }
+    };
+    let writer = builder(ARCHIVE).start().await?;
+    let create =
+        "CREATE TABLE sales USING parquet AS SELECT id, string(id % 7) AS shop FROM range(1000)";
+    Direct::open(&writer.endpoint()).await?.run(create).await?;
+    drop(writer);
+    for turn in 1..=options.turns {
+        for side in [PLAIN, ARCHIVE, WARM] {
+            let launched = Instant::now();
+            let server = builder(side).start().await?;
+            for (step, seconds) in first_answers(&server, launched, side == WARM).await? {
+                for (clock, seconds) in CLOCKS.into_iter().zip(seconds) {
+                    report.row(&format!("{step}, {clock}"), turn, side, seconds, "s");
+                }
+            }
+        }
+    }
+    for (step, side) in [
+        (FIRST_ANSWER, ARCHIVE),
+        (FIRST_TABLE, ARCHIVE),
+        (FIRST_TABLE, WARM),
+    ] {
+        for clock in CLOCKS {
+            let measure = format!("{step}, {clock}");
+            let ratio =
+                median(&report.values(&measure, side)) / median(&report.values(&measure, PLAIN));
+            let name = format!("{measure}: {side} / {PLAIN}");
+            if step == FIRST_ANSWER {
+                report.judge(name, ratio, "", Goal::AtMost(0.7));
+            } else {
+                report.figure(name, ratio, "");
+            }
+        }
+    }
+    report.end()
+}
+
+/// Returns the seconds of each step on both [`CLOCKS`].
+async fn first_answers(
+    server: &SparkServer,
+    launched: Instant,
+    warms_up: bool,
+) -> Result<[(&'static str, [f64; 2]); 2]> {
+    let pid = server.pid().context("Spark does not run")?;
+    let clocks = || anyhow::Ok([launched.elapsed().as_secs_f64(), cpu_seconds(pid)?]);
+    let session = Direct::open(&server.endpoint()).await?;
+    session.run("SELECT 1").await?;
+    let answered = clocks()?;
+    if warms_up {
+        let client = Client::new(
+            &Endpoint::parse(&server.endpoint())?,
+            ClientOptions::default(),
+        )?;
+        client.warm_up(1).await?;
+    }
+    let before = clocks()?;
+    session
+        .run("SELECT shop, sum(id) FROM sales WHERE id > 5 GROUP BY shop")
+        .await?;
+    let after = clocks()?;
+    Ok([
+        (FIRST_ANSWER, answered),
+        (FIRST_TABLE, [after[0] - before[0], after[1] - before[1]]),
+    ])
+}
+
+/// Returns the `JAVA_HOME` that uses the archive.
+fn make_archive(plugin: &Path, folder: &Path) -> Result<PathBuf> {
+    let script = include_str!("../../../../deploy/spark/class_archive.py");
+    let spark = std::env::var_os("SPARK_HOME").context("SPARK_HOME is not set")?;
+    let output = Command::new("python3")
+        .args(["-c", script])
+        .arg(spark)
+        .args([plugin, folder])
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?.trim_end().into())
+}
