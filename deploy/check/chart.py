@@ -38,6 +38,10 @@ REFUSED = [
     ('metastore={"enabled": true}', "metastore.warehouse"),
     ('metastore={"enabled": true, "warehouse": {"url": "s3a://a/b", "claim": "c"}}', "either"),
     ('metastore={"warehouse": {"url": "/tables"}}', "url"),
+    ('launch={"serverGroups": {"bi": {"max": 2}}}', "launch.enabled"),
+    ('launch={"enabled": true, "serverGroups": {"default": {"max": 2}}}', "spark.remote"),
+    ('launch={"enabled": true, "serverGroups": {"bi": {"idleMinutes": 2}}}', "idleMinutes"),
+    ('launch={"enabled": true, "serverGroups": {"bi": {"slots": 0}}}', "slots"),
 ]
 
 
@@ -114,6 +118,12 @@ def check_metastore(coordinators, metastore, config):
         mounts = [mount["mountPath"] for mount in container["volumeMounts"]]
         mounts += [value for key, value in spark["launch"]["config"].items() if key.endswith(".mount.path")]
         expect(mounts.count(warehouse) == 3, "metastore, drivers and executors mount it")
+
+
+def check_server_groups(values, config):
+    wanted = yaml.safe_load(values.read_text()).get("launch", {}).get("serverGroups")
+    found = yaml.safe_load(config["data"]["application.yml"])["spark"].get("server-groups")
+    expect(found == wanted, f"the server groups are {found}")
 
 
 def check_objects(objects):
@@ -238,6 +248,7 @@ def main():
         coordinators, metastore = split(objects)
         pods, config = check_objects(coordinators)
         check_metastore(coordinators, metastore, config)
+        check_server_groups(values, config)
         check_configuration(pods, config, work / values.stem, libra)
     check_refusals(chart)
 

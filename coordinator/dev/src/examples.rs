@@ -34,6 +34,8 @@ pub(crate) const TABLES: [(&str, &str); 2] = [
 ];
 /// A statement that needs a table format.
 const MERGE: &str = "MERGE INTO mydata t USING (SELECT 1 AS id) s ON t.id = s.id WHEN MATCHED THEN UPDATE SET amount = 0";
+/// A subquery that holds its slot for longer than a server takes to start.
+const SLEEP: &str = r#"(SELECT reflect(\"java.lang.Thread\", \"sleep\", 60000L) FROM range(1))"#;
 /// The session that creates the tables in ISOLATED mode.
 const TABLES_SESSION: &str = "libra-dev";
 /// The example sessions for the option `--isolated`. Each session has its own application.
@@ -82,7 +84,10 @@ pub(crate) fn prepare(
     } else {
         "default"
     };
-    if let Backend::Cluster(_) = backend {
+    if options.elastic && !options.no_tables {
+        say("the first statement starts a Spark server");
+    }
+    if options.isolated {
         let users = USERS.join(" and ");
         say(&format!("starting the Spark applications of {users}"));
         std::thread::scope(|scope| {
@@ -183,6 +188,11 @@ fn commands(
             spark.ui(),
             spark.server.log.display()
         ),
+        Backend::Cluster(cluster) if options.elastic => writeln!(
+            text,
+            "Spark servers come and go with the load: {url}/servers, Spark's cluster: {}",
+            cluster.ui()
+        ),
         Backend::Cluster(cluster) => writeln!(
             text,
             "The Spark applications of {}: {}",
@@ -208,6 +218,19 @@ fn commands(
         let _ = writeln!(
             text,
             "\n# Change rows\n{libra} sql --url {url} --session {session} -e '{MERGE}'"
+        );
+    }
+    if options.elastic
+        && let Some(first) = nodes.first()
+    {
+        let _ = writeln!(
+            text,
+            "\n# Keep six PySpark sessions busy: Libra starts more servers, and ends them when they are idle\n\
+             for n in 1 2 3 4 5 6; do python3 - <<< '{}' & done\n\
+             \n# The servers, and why there are so many\n\
+             {libra} admin server-groups list --endpoint 127.0.0.1:{}",
+            pyspark(first.connect, SLEEP),
+            first.grpc
         );
     }
     if let Backend::Server(spark) = backend

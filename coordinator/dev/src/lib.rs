@@ -146,6 +146,10 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
     }
     let libra = std::env::current_exe().context("cannot find out where this program is")?;
     let mut settings = Settings::read(&libra, options)?;
+    ensure!(
+        !(options.elastic && settings.is_isolated),
+        "--elastic: the session mode is ISOLATED; allowed is SHARED"
+    );
     let _lock = lock(&settings.data_dir, stop)?;
     let archive = pyspark
         .as_mut()
@@ -169,7 +173,7 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
         settings.use_catalog(metastore.catalog());
     }
     let backend = match pyspark {
-        Some(pyspark) if options.isolated => {
+        Some(pyspark) if options.isolated || options.elastic => {
             let cluster = Standalone::start(&pyspark, &settings, &mut ports, stop)?;
             cluster.map(Box::new).map(Backend::Cluster)
         }
@@ -270,7 +274,7 @@ fn watch(
 pub(crate) enum Backend {
     /// One Spark Connect server for all sessions.
     Server(Box<Spark>),
-    /// A cluster with a Spark application for each session.
+    /// A cluster in which the coordinators launch servers: one for each session, or shared ones.
     Cluster(Box<Standalone>),
     /// Address of an existing Spark Connect server.
     Remote(String),

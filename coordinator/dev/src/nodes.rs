@@ -34,6 +34,8 @@ pub(crate) struct Node {
     pub(crate) url: String,
     /// The coordinator's port for Spark Connect clients.
     pub(crate) connect: u16,
+    /// The coordinator's port for `libra admin` and for other coordinators.
+    pub(crate) grpc: u16,
     pub(crate) data_dir: PathBuf,
     pub(crate) pid: Option<u32>,
     /// The coordinator's process; `None` once it has ended.
@@ -105,6 +107,7 @@ impl Nodes {
                 id,
                 url: format!("http://127.0.0.1:{}", port(own, "libra.node.http")),
                 connect: port(own, "libra.node.connect"),
+                grpc: port(own, GRPC),
                 data_dir,
                 pid: process.pid,
                 process: Some(process),

@@ -19,6 +19,7 @@ Options:
       --port <PORT>          REST port of the first coordinator; the others use the next ports [default: 8080]
       --mode <MODE>          Session mode: SHARED or ISOLATED [default: SHARED]
       --isolated             ISOLATED, with a Spark application for each session in a small cluster
+      --elastic              No fixed Spark server: Libra starts up to three with the load, and ends idle ones
       --table-format <NAME>  Format of new tables: delta or iceberg. Selects a Spark that runs it [default: Parquet files]
       --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
                              and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
@@ -36,6 +37,22 @@ Options:
 /// Maximum number of coordinators. More would be of no use on one machine.
 const MAX_NODES: u8 = 9;
 
+/// The beginning of the configuration keys of server groups.
+pub(crate) const SERVER_GROUPS: &str = "spark.server-groups";
+/// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
+const ELASTIC_GROUP: [&str; 9] = [
+    "min=0",
+    "max=3",
+    "spare=0",
+    "idle-minutes=1",
+    "max-age-hours=24",
+    "slots=2",
+    // One executor, with a core for each slot and one for the reserve of the pool `interactive`.
+    "config.spark.executor.instances=1",
+    "config.spark.executor.cores=3",
+    "config.spark.cores.max=3",
+];
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) nodes: NonZeroU8,
@@ -45,12 +62,15 @@ pub(crate) struct Options {
     pub(crate) install_only: bool,
     /// Whether to start a Spark application for each session, instead of one server for all.
     pub(crate) isolated: bool,
+    /// Whether the coordinators launch shared servers with the load, instead of using a fixed one.
+    pub(crate) elastic: bool,
     pub(crate) table_format: Option<TableFormat>,
     /// `s3a://bucket/path`, without a slash at its end.
     pub(crate) warehouse: Option<String>,
     pub(crate) jar_repository: Option<String>,
     pub(crate) config: Option<PathBuf>,
-    /// Values of `--set`, followed by the settings from `--port`, `--mode`, `--data-dir` and `--isolated`.
+    /// The settings of `--elastic`, the values of `--set`, and then the settings from
+    /// `--port`, `--mode`, `--data-dir` and `--isolated`.
     pub(crate) set: Vec<OsString>,
 }
 
@@ -101,6 +121,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         no_tables: false,
         install_only: false,
         isolated: false,
+        elastic: false,
         table_format: None,
         warehouse: None,
         jar_repository: None,
@@ -148,6 +169,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
             Arg::Long("spark-remote") => options.spark_remote = Some(parser.value()?.string()?),
             Arg::Long("no-tables") => options.no_tables = true,
             Arg::Long("install-only") => options.install_only = true,
+            Arg::Long("elastic") => options.elastic = true,
             Arg::Long("isolated") => {
                 options.isolated = true;
                 own_settings.push("libra.session.mode=ISOLATED".into());
@@ -165,7 +187,27 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
         "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other"
     );
     options.set.append(&mut own_settings);
+    if options.elastic {
+        add_server_group(&mut options)?;
+    }
     Ok(Parsed::Run(Box::new(options)))
+}
+
+/// Puts the settings of `--elastic` first, so that those of `--set` win.
+fn add_server_group(options: &mut Options) -> Result<()> {
+    for (other, is_given) in [
+        ("--isolated", options.isolated),
+        ("--spark-remote", options.spark_remote.is_some()),
+        ("--spark-port", options.spark_port.is_some()),
+    ] {
+        ensure!(
+            !is_given,
+            "--elastic launches shared Spark servers: leave out {other}"
+        );
+    }
+    let group = ELASTIC_GROUP.map(|setting| format!("{SERVER_GROUPS}.default.{setting}").into());
+    options.set.splice(..0, group);
+    Ok(())
 }
 
 fn table_format(name: &str) -> Result<TableFormat> {
@@ -257,6 +299,17 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn set_wins_over_the_server_group_of_elastic() {
+        let max = "spark.server-groups.default.max=";
+        let options = parsed(&["--set", &format!("{max}2"), "--elastic"]).unwrap();
+        let values = options
+            .set
+            .iter()
+            .filter_map(|it| it.to_str()?.strip_prefix(max));
+        assert_eq!(values.collect::<Vec<_>>(), ["3", "2"]);
+    }
+
+    #[test]
     fn a_wrong_option_is_named_with_what_is_allowed() {
         for (arguments, message) in [
             (&["--nodes", "0"][..], "--nodes 0: allowed: 1 to 9"),
@@ -300,6 +353,14 @@ pub(crate) mod tests {
             (
                 &["--table-format", "delta", "--spark-remote", "sc://x"],
                 "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other",
+            ),
+            (
+                &["--elastic", "--isolated"],
+                "--elastic launches shared Spark servers: leave out --isolated",
+            ),
+            (
+                &["--spark-remote", "sc://x", "--elastic"],
+                "--elastic launches shared Spark servers: leave out --spark-remote",
             ),
             (&["--colour"], "invalid option '--colour'"),
             (

@@ -1,4 +1,4 @@
-//! A Spark Standalone cluster on this machine, in which Libra launches an application for each session.
+//! A Spark Standalone cluster on this machine, in which Libra launches Spark servers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,9 +21,10 @@ const UI_PORT: u16 = 8_180;
 const SUBMISSION_PORT: u16 = 6_066;
 const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// Cores that the worker offers: enough for a driver and two executors for each of five sessions. This may be more
-/// than the machine has, because these processes are mostly idle.
-const CORES: u32 = 15;
+/// Cores that the worker offers: enough for a driver and two executors for each of six sessions, or for the servers
+/// of `--elastic`, a replacement and a batch. This may be more than the machine has, because these processes are
+/// mostly idle.
+const CORES: u32 = 19;
 /// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md. Otherwise they
 /// get 512 MB.
 const MUCH_MEMORY: u64 = 24_000_000_000;

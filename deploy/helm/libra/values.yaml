@@ -20,7 +20,7 @@ clusterName: libra
 clusterDomain: cluster.local
 
 spark:
-  # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"]. One of these two is needed.
+  # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"]. Without `launch`, one of these two is needed.
   # deploy/docs/runaways.md has settings for these servers. The applications of `launch` have them already.
   # Give each one task slot more than it has processors (deploy/docs/reserves.md).
   remote: []
@@ -47,6 +47,11 @@ launch:
   # Of drivers and executors: Spark with Libra's plug-in (deploy/spark/Dockerfile).
   # ci/lake-values.yaml has the images and values for Delta tables in an object store.
   image: whereq/libra-spark:4.3.0
+  # Groups of Spark servers that come and go with the load, by name, with the keys of `spark.server-groups`.
+  # The group `default` takes the place of `spark.remote`. Shared servers need a shared catalog, such as `metastore`.
+  # They keep the uploads of sessions in its warehouse. ci/elastic-values.yaml is a whole example.
+  #   default: {min: 0, max: 3, idle-minutes: 10, slots: 10, config: {spark.executor.instances: 4}}
+  serverGroups: {}
 
 # A Hive metastore: the catalog of tables that all Spark applications share (deploy/docs/catalog.md).
 # The chart starts none if `config.spark.catalog.metastore` names another one.

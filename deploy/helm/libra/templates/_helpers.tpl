@@ -107,6 +107,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 {{- $_ := set $spark "launch" (dict "master" "k8s://https://kubernetes.default.svc" "config" $submit) -}}
 {{- end -}}
+{{- with .Values.launch.serverGroups -}}
+{{- $_ := set $spark "server-groups" . -}}
+{{- end -}}
 {{- $defaults := dict -}}
 {{- with include "libra.metastore" . -}}
 {{- $uri := printf "thrift://%s.%s.svc.%s:9083" . $root.Release.Namespace $root.Values.clusterDomain -}}

@@ -1,3 +1,9 @@
+{{- if and .Values.launch.serverGroups (not .Values.launch.enabled) }}
+{{- fail "launch.serverGroups: needs launch.enabled, because coordinators launch these servers" }}
+{{- end }}
+{{- if and (hasKey (.Values.launch.serverGroups | default dict) "default") (or .Values.spark.remote .Values.spark.remoteSecret.name) }}
+{{- fail "launch.serverGroups.default takes the place of spark.remote: leave out one, or give the server group another name" }}
+{{- end }}
 {{- if not (or .Values.spark.remote .Values.spark.remoteSecret.name .Values.launch.enabled) }}
 {{- fail "spark.remote: at least one Spark Connect endpoint, such as [\"sc://spark-connect:15002\"], or spark.remoteSecret.name" }}
 {{- end }}
