@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use libra_launch::runs_on_coordinator;
-use libra_proto::registry::{ServerGroupSettings, ServerRecord, ServerState, Launch};
+use libra_proto::registry::{Launch, ServerGroupSettings, ServerRecord, ServerState};
 use libra_service::{Defect, ErrorCode};
 
 /// An application fails when this many of its drivers have died before they could run statements.
@@ -211,8 +211,12 @@ fn ready(application: &ServerRecord, observed: &Observed) -> Option<Act> {
         return Some(Act::Replace("the machine of its driver cannot be reached"));
     }
     match &observed.defect {
-        Some(_) if observed.silence > limit => return Some(Act::Replace("its driver answers nothing")),
-        Some(it) if it.code == ErrorCode::SparkUnusable && !application.warm => return Some(Act::Fail(it.problem.clone())),
+        Some(_) if observed.silence > limit => {
+            return Some(Act::Replace("its driver answers nothing"));
+        }
+        Some(it) if it.code == ErrorCode::SparkUnusable && !application.warm => {
+            return Some(Act::Fail(it.problem.clone()));
+        }
         _ => {}
     }
     let is_cold = application.session_id.is_empty() && !application.warm;
@@ -290,8 +294,15 @@ fn recorded_submission(application: &ServerRecord) -> &str {
 }
 
 /// Decides about the spare servers of an exclusive group. Returns the ids of those that stay, and how many to launch.
-pub(super) fn spares<'a>(servers: &[&'a ServerRecord], group: &ServerGroupSettings, is_current: impl Fn(&ServerRecord) -> bool) -> (Vec<&'a str>, usize) {
-    let taken = servers.iter().filter(|it| !it.session_id.is_empty()).count();
+pub(super) fn spares<'a>(
+    servers: &[&'a ServerRecord],
+    group: &ServerGroupSettings,
+    is_current: impl Fn(&ServerRecord) -> bool,
+) -> (Vec<&'a str>, usize) {
+    let taken = servers
+        .iter()
+        .filter(|it| !it.session_id.is_empty())
+        .count();
     let wanted = (group.spare as usize).max((group.min as usize).saturating_sub(taken));
     let current = servers.iter().filter(|it| it.is_spare() && is_current(it));
     let kept: Vec<&str> = current.take(wanted).map(|it| it.id.as_str()).collect();
@@ -511,7 +522,12 @@ mod tests {
     fn a_group_has_its_spare_servers_within_min_and_max() {
         let server = |facts| case(ServerState::Ready, facts).0;
         let (taken, spare, outdated) = (server(""), server("standby warm"), server("standby"));
-        let group = ServerGroupSettings { min: 2, max: 3, spare: 1, ..ServerGroupSettings::default() };
+        let group = ServerGroupSettings {
+            min: 2,
+            max: 3,
+            spare: 1,
+            ..ServerGroupSettings::default()
+        };
         for (servers, kept, missing) in [
             (vec![], 0, 2),
             (vec![&taken, &spare], 1, 0),
@@ -531,6 +547,9 @@ mod tests {
         observed.silence = Some(Duration::from_secs(2));
         assert_eq!(next_act(&server, &observed), None);
         observed.silence = Some(MAX_UNREACHABLE * 2);
-        assert!(matches!(next_act(&server, &observed), Some(Act::Replace(_))));
+        assert!(matches!(
+            next_act(&server, &observed),
+            Some(Act::Replace(_))
+        ));
     }
 }

@@ -1,4 +1,4 @@
-//! A Spark Standalone cluster on this machine, in which Libra launches an application for each session.
+//! A Spark Standalone cluster on this machine, in which Libra launches Spark servers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,9 +21,10 @@ const UI_PORT: u16 = 8_180;
 const SUBMISSION_PORT: u16 = 6_066;
 const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// Cores that the worker offers: enough for a driver and two executors for each of five sessions. This may be more
-/// than the machine has, because these processes are mostly idle.
-const CORES: u32 = 15;
+/// Cores that the worker offers: enough for a driver and two executors for each of six sessions, or for the servers
+/// of `--elastic`, a replacement and a batch. This may be more than the machine has, because these processes are
+/// mostly idle.
+const CORES: u32 = 19;
 /// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md. Otherwise they
 /// get 512 MB.
 const MUCH_MEMORY: u64 = 24_000_000_000;
@@ -36,8 +37,8 @@ pub(crate) struct Standalone {
     ui_port: u16,
     submission_port: u16,
     home: PathBuf,
-    /// Environment variables that tell the coordinators where the catalog is.
-    catalog: Vec<(&'static str, String)>,
+    /// Environment variables that tell the coordinators where the catalog and Java are.
+    variables: Vec<(&'static str, String)>,
 }
 
 impl Standalone {
@@ -68,6 +69,7 @@ impl Standalone {
                 .args(arguments)
                 .current_dir(&folder)
                 .env("SPARK_HOME", &pyspark.home)
+                .envs(pyspark.java_variable())
                 .env("SPARK_LOCAL_IP", "127.0.0.1")
                 .env(
                     "SPARK_MASTER_OPTS",
@@ -99,7 +101,10 @@ impl Standalone {
             ui_port,
             submission_port,
             home: pyspark.home.clone(),
-            catalog: catalog(settings),
+            variables: catalog(settings)
+                .into_iter()
+                .chain(pyspark.java_variable())
+                .collect(),
         };
         let began = Instant::now();
         while !cluster.has_worker() {
@@ -138,7 +143,7 @@ impl Standalone {
             ("LIBRA_SPARK_LAUNCH_CONFIG", conf),
             ("SPARK_LOCAL_IP", "127.0.0.1".to_owned()),
         ];
-        variables.extend(self.catalog.iter().cloned());
+        variables.extend(self.variables.iter().cloned());
         variables
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use libra_actors::ports::RegistryPort as _;
 use libra_config::{Config, Manager, STOP_SETTINGS};
 use libra_launch::{Conf, LaunchSpec, new_secret};
-use libra_proto::registry::{ServerRecord, Launch, SchedulingMode, NoteLaunchHash, command};
+use libra_proto::registry::{Launch, NoteLaunchHash, SchedulingMode, ServerRecord, command};
 use libra_service::put_server;
 
 use super::Controller;
@@ -27,11 +27,13 @@ impl Controller {
     pub(super) async fn report_launch_hash(&self) {
         let is_news = self.registry.view(|registry| {
             let node = registry.node(self.registry.node_id());
-            registry.has_server_groups() && node.is_some_and(|it| it.launch_hash != self.launch_hash)
+            registry.has_server_groups()
+                && node.is_some_and(|it| it.launch_hash != self.launch_hash)
         });
         if is_news {
             let hash = self.launch_hash.clone();
-            self.propose(command::Kind::NoteLaunchHash(NoteLaunchHash { hash })).await;
+            self.propose(command::Kind::NoteLaunchHash(NoteLaunchHash { hash }))
+                .await;
         }
     }
 
@@ -52,7 +54,11 @@ impl Controller {
             boot_id: self.identity.boot_id(),
             at_ms: self.service.now_ms(),
             secret_hash,
- launch_hash: if self.registry.view(|it| it.has_server_groups()) { self.launch_hash.clone() } else { String::new() },
+            launch_hash: if self.registry.view(|it| it.has_server_groups()) {
+                self.launch_hash.clone()
+            } else {
+                String::new()
+            },
             ..Launch::default()
         };
         let mut application = ServerRecord {
@@ -66,7 +72,9 @@ impl Controller {
         }
         let is_shared = application.is_elastic();
         if is_shared {
-            application.conf.insert(SHARED_SERVER.to_owned(), "true".to_owned());
+            application
+                .conf
+                .insert(SHARED_SERVER.to_owned(), "true".to_owned());
         }
         let (id, session_id) = (application.id, application.session_id);
         tracing::info!(

@@ -16,11 +16,11 @@ use libra_actors::spark::ClientOptions;
 use libra_config::Config;
 use libra_launch::Launcher;
 use libra_proto::registry::command::Kind as Change;
-use libra_proto::registry::{ServerRecord, ServerState, Driver, RemoveServer};
+use libra_proto::registry::{Driver, RemoveServer, ServerRecord, ServerState};
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, NodeIdentity, PortState, RaftRegistry, end_failed_server,
-    end_lost_server, put_server,
+    BackgroundService, NodeIdentity, PortState, RaftRegistry, end_failed_server, end_lost_server,
+    put_server,
 };
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -50,7 +50,8 @@ pub async fn run(
     let mut controller = Controller {
         launcher: Arc::clone(&launcher),
         port_probe,
-exits: Arc::default(), launch_hash: libra_launch::launch_hash(&service.config()),
+        exits: Arc::default(),
+        launch_hash: libra_launch::launch_hash(&service.config()),
         service,
         registry,
         identity,
@@ -59,7 +60,7 @@ exits: Arc::default(), launch_hash: libra_launch::launch_hash(&service.config())
         contacts: BTreeMap::new(),
         killings: BTreeMap::new(),
         warming: BTreeMap::new(),
-missing_since: BTreeMap::new(),
+        missing_since: BTreeMap::new(),
         submissions: BTreeSet::new(),
     };
     let _maintenance = launches
@@ -119,7 +120,8 @@ impl Controller {
         let node = self.registry.node_id().0;
         let all: Vec<Application> = self.registry.view(|registry| {
             let applications = registry.launched_servers().map(|record| Application {
-                is_controller: registry.controller_of(record)
+                is_controller: registry
+                    .controller_of(record)
                     .map_or(is_leader, |owner| owner == node),
                 record: record.clone(),
             });
@@ -156,8 +158,12 @@ impl Controller {
         let exists = |id: &str| known.contains_key(id);
         self.attempts.retain(|id, _| exists(id));
         self.killings.retain(|id, _| exists(id));
-        let warms_up = |id: &str| self.registry.view(|registry| warm_up::is_wanted(registry, id));
-        self.warming.retain(|id, task| warms_up(id) && !task.is_finished());
+        let warms_up = |id: &str| {
+            self.registry
+                .view(|registry| warm_up::is_wanted(registry, id))
+        };
+        self.warming
+            .retain(|id, task| warms_up(id) && !task.is_finished());
         self.contacts
             .retain(|id, _| known.get(id.as_str()) == Some(&true));
     }
@@ -212,7 +218,7 @@ impl Controller {
             has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
             is_launcher_up: self.registry.is_up(launch.node_id, &launch.boot_id),
             process,
- defect: self.service.options().endpoints.defect(&record.id),
+            defect: self.service.options().endpoints.defect(&record.id),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
             silence: elapsed(contact.and_then(|contact| reported.max(contact.since))),
@@ -281,9 +287,8 @@ impl Controller {
                     "a Spark application is lost"
                 );
                 let now_ms = self.service.now_ms();
-                let end = |registry: &Registry| {
-                    end_lost_server(registry, application, reason, now_ms)
-                };
+                let end =
+                    |registry: &Registry| end_lost_server(registry, application, reason, now_ms);
                 return Some(self.registry.view(end));
             }
             Act::MeasureSilence => {

@@ -31,10 +31,22 @@ impl Controller {
     /// Launches and ends spare servers until each exclusive group has as many as it wants.
     pub(super) async fn keep_spares(&mut self, config: &Config) {
         let now_ms = self.service.now_ms();
-        let Plan { ends: mut changes, launches } = self.registry.view(|registry| plan(registry, config, now_ms));
-        self.missing_since.retain(|group, _| launches.contains_key(group));
+        let Plan {
+            ends: mut changes,
+            launches,
+        } = self
+            .registry
+            .view(|registry| plan(registry, config, now_ms));
+        self.missing_since
+            .retain(|group, _| launches.contains_key(group));
         for (group, launches) in launches {
-            if self.missing_since.entry(group).or_insert_with(Instant::now).elapsed() >= REPLACEMENT_DELAY {
+            if self
+                .missing_since
+                .entry(group)
+                .or_insert_with(Instant::now)
+                .elapsed()
+                >= REPLACEMENT_DELAY
+            {
                 changes.extend(launches);
             }
         }
@@ -52,29 +64,52 @@ fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
     let mut plan = Plan::default();
     let mut kept = Vec::new();
     for name in registry.server_group_names().filter(|_| !is_cluster_full) {
-        let Some(settings) = settings_of_group(registry, config, name).filter(|it| it.exclusive) else { continue };
+        let Some(settings) = settings_of_group(registry, config, name).filter(|it| it.exclusive)
+        else {
+            continue;
+        };
         let conf = launch_conf(config, &settings, &BTreeMap::new());
         let servers: Vec<_> = registry.launched_in(name).collect();
         let is_current = |it: &ServerRecord| {
-            it.outdated_reason.is_empty() && registry.why_outdated(it, &conf, settings.max_age_ms, now_ms).is_none()
+            it.outdated_reason.is_empty()
+                && registry
+                    .why_outdated(it, &conf, settings.max_age_ms, now_ms)
+                    .is_none()
         };
         let (spares, missing) = decide::spares(&servers, &settings, is_current);
         kept.extend(spares);
-        if missing > 0 && GroupLoad::failed_starts(registry, name, now_ms).is_none_or(|it| it.pause_left_ms() == 0) {
-            let launch = |_| put_server(ServerRecord {
-                id: Uuid::new_v4().to_string(),
-                state: ServerState::Starting.into(),
-                server_group: stored_group(name),
-                conf: conf.clone(),
-                ..ServerRecord::default()
-            });
-            plan.launches.insert(name.to_owned(), (0..missing).map(launch).collect());
+        if missing > 0
+            && GroupLoad::failed_starts(registry, name, now_ms)
+                .is_none_or(|it| it.pause_left_ms() == 0)
+        {
+            let launch = |_| {
+                put_server(ServerRecord {
+                    id: Uuid::new_v4().to_string(),
+                    state: ServerState::Starting.into(),
+                    server_group: stored_group(name),
+                    conf: conf.clone(),
+                    ..ServerRecord::default()
+                })
+            };
+            plan.launches
+                .insert(name.to_owned(), (0..missing).map(launch).collect());
         }
     }
-    let reason = if is_cluster_full { "another server needs the room" } else { "no session needs it" };
-    let excess = registry.servers().filter(|it| it.is_spare() && !kept.contains(&it.id.as_str()));
+    let reason = if is_cluster_full {
+        "another server needs the room"
+    } else {
+        "no session needs it"
+    };
+    let excess = registry
+        .servers()
+        .filter(|it| it.is_spare() && !kept.contains(&it.id.as_str()));
     plan.ends.extend(excess.map(|it| {
-        Change::EndServer(EndServer { id: it.id.clone(), revision: it.revision, reason: reason.to_owned(), ..EndServer::default() })
+        Change::EndServer(EndServer {
+            id: it.id.clone(),
+            revision: it.revision,
+            reason: reason.to_owned(),
+            ..EndServer::default()
+        })
     }));
     plan
 }

@@ -22,30 +22,61 @@ const ROUNDS: usize = 14;
 /// Whether the warm-up of a server should go on. It would slow the statements of sessions, but an elastic server needs
 /// its first round to become ready.
 pub(super) fn is_wanted(registry: &Registry, id: &str) -> bool {
-    registry.server(id).is_some_and(|it| it.is_spare() || it.takes_sessions() && !(it.warm && registry.is_server_in_use(id)))
+    registry.server(id).is_some_and(|it| {
+        it.is_spare() || it.takes_sessions() && !(it.warm && registry.is_server_in_use(id))
+    })
 }
 
 impl Controller {
     /// Does nothing if the warm-up has already begun.
     pub(super) fn warm_up(&mut self, id: &str) {
         if !self.warming.contains_key(id) && self.registry.view(|it| is_wanted(it, id)) {
-            let task = run(self.service.clone(), self.registry.clone(), id.to_owned(), self.client);
-            self.warming.insert(id.to_owned(), AbortOnDropHandle::new(tokio::spawn(task)));
+            let task = run(
+                self.service.clone(),
+                self.registry.clone(),
+                id.to_owned(),
+                self.client,
+            );
+            self.warming
+                .insert(id.to_owned(), AbortOnDropHandle::new(tokio::spawn(task)));
         }
     }
 }
 
 /// If this ends before the server is warm, the next check starts it again.
-async fn run(service: BackgroundService, registry: RaftRegistry, id: String, options: ClientOptions) {
-    let record = || registry.view(|it| it.server(&id).cloned()).filter(|it| it.session_id.is_empty());
-    let first_rounds = if record().is_some_and(|it| it.is_elastic()) { 1 } else { ROUNDS };
+async fn run(
+    service: BackgroundService,
+    registry: RaftRegistry,
+    id: String,
+    options: ClientOptions,
+) {
+    let record = || {
+        registry
+            .view(|it| it.server(&id).cloned())
+            .filter(|it| it.session_id.is_empty())
+    };
+    let first_rounds = if record().is_some_and(|it| it.is_elastic()) {
+        1
+    } else {
+        ROUNDS
+    };
     let mut reason = String::new();
     for _ in 0..ATTEMPTS {
-        match (run_rounds(&service, &id, options, first_rounds).await, record()) {
+        match (
+            run_rounds(&service, &id, options, first_rounds).await,
+            record(),
+        ) {
             (_, None) => return,
             (Ok(()), Some(record)) => {
-                let _ = registry.propose(put_server(ServerRecord { warm: true, ..record })).await;
-                if first_rounds < ROUNDS && registry.view(|it| it.server(&id).is_some_and(|it| it.warm)) {
+                let _ = registry
+                    .propose(put_server(ServerRecord {
+                        warm: true,
+                        ..record
+                    }))
+                    .await;
+                if first_rounds < ROUNDS
+                    && registry.view(|it| it.server(&id).is_some_and(|it| it.warm))
+                {
                     let _ = run_rounds(&service, &id, options, ROUNDS - first_rounds).await;
                 }
                 return;
@@ -62,7 +93,12 @@ async fn run(service: BackgroundService, registry: RaftRegistry, id: String, opt
     }
 }
 
-async fn run_rounds(service: &BackgroundService, id: &str, options: ClientOptions, rounds: usize) -> Result<(), Box<dyn Error + Send + Sync>> {
+async fn run_rounds(
+    service: &BackgroundService,
+    id: &str,
+    options: ClientOptions,
+    rounds: usize,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
     let endpoint = service.options().endpoints.find(id)?;
     Ok(Client::new(&endpoint, options)?.warm_up(rounds).await?)
 }

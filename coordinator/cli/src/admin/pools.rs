@@ -17,6 +17,7 @@ use crate::output::{
 };
 
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process has one command")]
 pub(super) enum PoolsCommand {
     /// Lists the pools, by name.
     List(WatchArguments),

@@ -67,7 +67,7 @@ impl GroupLoad {
             }),
             usable_slots: reader.usable_slots(name),
             servers: reader.servers.iter().map(|it| reader.server(it)).collect(),
-failed_starts: Self::failed_starts(registry, name, now_ms),
+            failed_starts: Self::failed_starts(registry, name, now_ms),
             ..Group::default()
         };
         let mut sessions = Vec::new();
@@ -93,7 +93,11 @@ failed_starts: Self::failed_starts(registry, name, now_ms),
     /// The starts of a group that have failed in a row; `None` if the last one has succeeded.
     pub fn failed_starts(registry: &Registry, name: &str, now_ms: u64) -> Option<FailedStarts> {
         let failed = registry.server_group(name)?.failed_starts.as_ref()?;
-        Some(FailedStarts { count: failed.count, ago_ms: now_ms.saturating_sub(failed.at_ms), lacked_room: failed.lacked_room })
+        Some(FailedStarts {
+            count: failed.count,
+            ago_ms: now_ms.saturating_sub(failed.at_ms),
+            lacked_room: failed.lacked_room,
+        })
     }
 
     /// Whether Spark's cluster has no resources for the server.
