@@ -237,13 +237,15 @@ spark:
     # File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     # spark.scheduler.allocation.file:
     # Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
+  # Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md.
+  server-groups: {}
   catalog:
     # Hive metastore of all applications that Libra starts, such as thrift://host:9083.
     # metastore:
     # Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
     # warehouse:
   launch:
-    # Runs batches, and an application for each ISOLATED session: local[*], spark://…, yarn, k8s://….
+    # Runs batches, server groups and ISOLATED sessions: local[*], spark://…, yarn, k8s://….
     # master:
     # Where drivers run: `cluster`, or `client` on this machine; a local master knows only `client`.
     deploy-mode: cluster
@@ -251,7 +253,7 @@ spark:
     spark-home: /opt/spark
     # Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     # jar:
-    # Applications started ahead, so that new sessions need not wait.
+    # Spare servers for ISOLATED sessions, unless spark.server-groups has `default`.
     standby: 0
     # Settings of all applications, such as {spark.executor.memory: 2g}.
     config: {}

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_proto::registry::{PlaceSession, ScaleServerGroup, ServerAction, ServerRecord, command};
+use libra_proto::types::JobId;
 use libra_raft::registry::Registry;
 use libra_scaling::{Decision, Scaler};
 use libra_service::{BackgroundService, GroupLoad, RaftRegistry};
@@ -15,6 +16,9 @@ use tokio::time::Instant;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum time between two commits that only record a group's need.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+/// A drained server stays this long after its last statement. Libra still reads the usage and the profile of the statement
+/// from it, and a client may ask for the details of an error.
+const AFTER_LAST_STATEMENT_MS: u64 = 7_000;
 
 /// What a leader remembers during its term.
 struct Leader {
@@ -97,6 +101,9 @@ impl Leader {
         let mut commands = Vec::new();
         for (name, mut load) in groups {
             load.group.is_cluster_full = is_cluster_full;
+            for server in load.group.servers.iter_mut().filter(|it| it.is_draining) {
+                server.is_in_use = server.is_in_use || has_recent_end(registry, &server.id, now_ms);
+            }
             let proposer = Proposer {
                 registry,
                 name,
@@ -136,6 +143,14 @@ impl Leader {
         }
         commands
     }
+}
+
+fn has_recent_end(registry: &Registry, server: &str, now_ms: u64) -> bool {
+    let from = (now_ms.saturating_sub(AFTER_LAST_STATEMENT_MS), JobId(0));
+    registry
+        .ended_from(from, usize::MAX)
+        .iter()
+        .any(|it| it.endpoint == server)
 }
 
 /// Makes the commands for one group.

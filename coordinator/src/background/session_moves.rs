@@ -302,7 +302,9 @@ impl Servers {
             // A parked session has no actor that could finish a statement.
             view.running.is_empty()
         } else {
-            running_here(&view)
+            // A move also restarts the runners of the statements that an earlier move has left behind.
+            view.running
+                .iter()
                 .all(|it| supports_operation_status(incarnation) && handover.can_be_left_behind(it))
         };
         (can_leave

@@ -243,7 +243,7 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
     );
     let pools = client.get("/api/v1/pools").await.json;
     let expected = serde_json::json!({ "name": "default", "weight": 5, "minShare": 1, "schedulingMode": "FIFO",
-        "reservedSlots": 0, "reservedCores": 2, "preemptAfterSeconds": 0.5,
+        "reservedSlots": 0, "reservedCores": 2, "preemptAfterSeconds": 0.5, "serverGroup": "default",
         "state": "paused", "queued": 0, "running": 0 });
     assert_eq!(pools["pools"][0], expected);
     let wrong = send(client, "/pools/default", &pool.replace("=5", "=x"), &[]).await;

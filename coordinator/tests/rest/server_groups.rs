@@ -4,12 +4,13 @@ use libra_config::Config;
 use libra_proto::admin::ServerGroupSettings;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Driver, Mode, PlaceSession, ScaleServerGroup, ServerAction, ServerRecord, ServerState,
+    Driver, Mode, PlaceSession, ScaleServerGroup, SeedEndpoints, ServerAction, ServerRecord,
+    ServerState,
 };
 use libra_proto::secrets::REDACTED;
 use libra_proto::types::SERVER_GROUPS_LEVEL;
 use libra_rest::HttpOptions;
-use libra_service::{OtherSettings, end_failed_server, put_server};
+use libra_service::{OtherSettings, end_failed_server, endpoints_of_file, put_server};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -30,6 +31,9 @@ fn launching() -> Config {
 /// Starts a node with the group `bi`.
 async fn node_with(settings: &str) -> TestNode {
     let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), launching()).await;
+    let endpoints = endpoints_of_file(&launching());
+    node.propose(Kind::SeedEndpoints(SeedEndpoints { endpoints }))
+        .await;
     let made = node.client.put(BI, settings).await;
     assert_eq!(made.status, 201, "{}", made.text());
     assert_eq!(made.header("location"), BI);
@@ -290,7 +294,7 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
     for part in [
         "<b>started bi-2</b>: Ann waits",
         "/sessions/ann",
-        "will be replaced",
+        "It is outdated",
         "<svg",
     ] {
         assert!(shown.text().contains(part), "{part}: {}", shown.text());

@@ -45,6 +45,8 @@ impl Attempt {
                 Ok(submission) => follow(&*launcher, &spec.id, &submission, &sender).await,
                 Err(reason) => (true, reason),
             };
+            // The reason quotes Spark's log, and goes into Libra's.
+            let reason = libra_proto::secrets::redact(&reason).into_owned();
             sender.send_modify(|it| it.exit = Some(Exit { is_refusal, reason }));
             exits.notify_one();
         });

@@ -61,7 +61,7 @@ impl Controller {
             },
             ..Launch::default()
         };
-        let mut application = ServerRecord {
+        let application = ServerRecord {
             launch: Some(launch),
             driver: None,
             ..application.clone()
@@ -71,11 +71,7 @@ impl Controller {
             return;
         }
         let is_shared = application.is_elastic();
-        if is_shared {
-            application
-                .conf
-                .insert(SHARED_SERVER.to_owned(), "true".to_owned());
-        }
+
         let (id, session_id) = (application.id, application.session_id);
         tracing::info!(
             application = id,
@@ -93,7 +89,7 @@ impl Controller {
             attempt,
             secret,
             coordinators: self.service.rest_urls(self.registry.node_id().0),
-            conf: server_conf(config, name, application.conf),
+            conf: server_conf(config, name, application.conf, is_shared),
         };
         let attempt = Attempt::start(Arc::clone(&self.launcher), spec, Arc::clone(&self.exits));
         self.attempts.insert(id, attempt);
@@ -101,7 +97,10 @@ impl Controller {
 }
 
 /// All Spark settings of a server. `own` are the settings in its record, and `name` is its default name in Spark.
-fn server_conf(config: &Config, name: String, mut own: Conf) -> Conf {
+fn server_conf(config: &Config, name: String, mut own: Conf, is_shared: bool) -> Conf {
+    if is_shared {
+        own.insert(SHARED_SERVER.to_owned(), "true".to_owned());
+    }
     own.entry("spark.app.name".to_owned()).or_insert(name);
     let spark = &config.spark;
     let mode = match spark.scheduler_mode {
@@ -116,7 +115,10 @@ fn server_conf(config: &Config, name: String, mut own: Conf) -> Conf {
         conf.entry(key.to_owned())
             .or_insert_with(|| value.to_owned());
     }
-    spark.launch.apply_limits(&mut conf);
+    // The limits are about what one session may ask for.
+    if !is_shared {
+        spark.launch.apply_limits(&mut conf);
+    }
     let options = conf.entry(JAVA_OPTIONS.to_owned()).or_default();
     *options = format!("{OWN_JAVA_OPTIONS} {options}")
         .trim_end()
@@ -145,7 +147,7 @@ mod tests {
             let mut config = Config::default();
             config.spark.launch.master = Some(master.to_owned());
             config.spark.launch.conf.insert("spark.executor.instances".to_owned(), "3".to_owned());
-            let conf = server_conf(&config, String::new(), [(key.to_owned(), value.to_owned())].into());
+            let conf = server_conf(&config, String::new(), [(key.to_owned(), value.to_owned())].into(), false);
             assert_eq!(conf.get("spark.cores.max").map(String::as_str), cores, "{master} {key}");
         }
     }

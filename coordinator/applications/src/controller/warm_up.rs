@@ -83,6 +83,7 @@ async fn run(
             }
             (Err(error), _) => reason = format!("its first statement has failed: {error}"),
         }
+        reason = libra_proto::secrets::redact(&reason).into_owned();
         tracing::warn!(server = id, reason, "a new Spark server is not warm");
         sleep(RETRY_DELAY).await;
     }

@@ -88,6 +88,19 @@ fn sessions_hop_not_when_they_are_the_only_user_of_a_server() {
 }
 
 #[test]
+fn the_only_user_of_a_server_moves_if_others_have_left_statements_in_all_slots() {
+    let mut world = World::busy(2, 2);
+    world.work(0, MINUTE);
+    world.clients.iter_mut().for_each(|it| it.server = Some(0));
+    (0..10).for_each(|_| world.submit(0, HOUR));
+    world.step();
+    world.clients[0].server = Some(1);
+    world.submit(1, 1);
+    world.work(0, 5);
+    assert_eq!(world.clients[1].unfinished(), 0);
+}
+
+#[test]
 fn herd_one_script_with_1000_statements_gets_one_server() {
     let mut world = World::new(8, 1);
     (0..1_000).for_each(|_| world.submit(0, 5));

@@ -28,7 +28,9 @@ fn put(application: ServerRecord) -> Kind {
         revision: application.revision + 1,
         ..application
     });
-    Kind::PutServer(PutServer { application })
+    Kind::PutServer(PutServer {
+        server: application.map(Box::new),
+    })
 }
 
 fn standby(id: &str, memory: &str) -> ServerRecord {
@@ -68,7 +70,7 @@ fn bench() -> Bench {
 }
 
 impl Bench {
-    fn application(&self, id: &str) -> ServerRecord {
+    fn server(&self, id: &str) -> ServerRecord {
         self.registry.server(id).cloned().unwrap_or_default()
     }
 

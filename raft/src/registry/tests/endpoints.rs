@@ -51,10 +51,10 @@ fn they_are_seeded_once_with_those_in_use() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.open("a", "spark-a");
     bench.done(seed(&[endpoint(OTHER, 0)]));
-    let names: Vec<_> = bench.registry.endpoints().map(|it| &it.name).collect();
+    let names: Vec<_> = bench.registry.servers().map(|it| &it.id).collect();
     assert_eq!(names, [OTHER, ENDPOINT]);
     bench.done(seed(&[endpoint("sc://third:1", 0)]));
-    assert_eq!(bench.registry.endpoints().count(), 2);
+    assert_eq!(bench.registry.servers().count(), 2);
 }
 
 #[test]

@@ -55,6 +55,7 @@ fn in_short(kind: &event::Kind) -> String {
             "endpoint {} slots {} draining {} made {}",
             e.name, e.slots, e.draining, e.made
         ),
+        Told::ServerGroupChanged(e) => format!("{} {}", e.action, e.server),
         Told::EndpointRemoved(e) => format!("endpoint {} removed", e.name),
         Told::TokenCreated(e) => format!("token {} of {} created", e.id, e.user),
         Told::TokenRevoked(e) => format!("token {} of {} revoked", e.id, e.user),

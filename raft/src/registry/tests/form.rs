@@ -281,6 +281,7 @@ fn entities() -> Vec<(&'static str, Entity)> {
         epoch_floor: 6,
         chosen_settings: None,
         last_batch: 0,
+        last_server: 0,
     };
     let cleanup = CleanupRecord {
         job: 1,

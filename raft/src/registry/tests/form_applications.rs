@@ -29,7 +29,7 @@ fn application() -> ServerRecord {
             secret_hash: vec![5],
             submission: "driver-1".to_owned(),
             waits_for: "w".to_owned(),
-            failures: 0,
+            ..Launch::default()
         }),
         driver: Some(Driver {
             process_id: "p".to_owned(),
@@ -44,6 +44,7 @@ fn application() -> ServerRecord {
         warm: true,
         lost: true,
         end_reason: "r".to_owned(),
+        ..ServerRecord::default()
     }
 }
 
@@ -62,7 +63,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         (
             "put-application",
             Kind::PutServer(PutServer {
-                application: Some(application()),
+                server: Some(Box::new(application())),
             }),
         ),
         (

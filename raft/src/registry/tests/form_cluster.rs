@@ -115,6 +115,7 @@ pub(super) fn entities() -> Vec<(&'static str, Entity)> {
         epoch_floor: 6,
         chosen_settings: None,
         last_batch: 0,
+        last_server: 0,
     };
     let statement = StatementRecord {
         replicas: vec![3, 300],

@@ -291,7 +291,7 @@ fn a_drain_and_new_slots_of_one_endpoint_both_count() {
         ..before
     };
     bench.done(put(drained, &[EndpointField::Draining]));
-    let endpoint = bench.registry.endpoint("sc://s:1").unwrap();
+    let endpoint = bench.registry.server("sc://s:1").unwrap();
     assert_eq!((endpoint.slots, endpoint.draining), (20, true));
 }
 

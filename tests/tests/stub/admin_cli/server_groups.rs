@@ -65,7 +65,7 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
         ("set etl --max 2", 0, "nothing has changed"),
         ("set etl --remove-config spark.password", 0, "is set"),
         ("set etl --idle-minutes 1.5", 0, "is set"),
-        ("set etl --min 3", 1, "at most max, which is 2"),
+        ("set etl --min 3", 2, "at most max, which is 2"),
         ("list", 0, "elastic"),
         ("show default", 0, "sc://127.0.0.1"),
         ("replace etl", 0, "nothing has changed"),
@@ -82,7 +82,7 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
         "exclusive": false, "config": { "spark.a": "x=y" }
     });
     assert_eq!(shown.json()?["settings"], expected);
-    says(&node, "pools set reports --server-group x", 1, "etl").await?;
+    says(&node, "pools set reports --server-group x", 2, "etl").await?;
     says(&node, "pools set reports --server-group etl", 0, "etl").await?;
     let metrics = async || node.api.get_as("/actuator/prometheus", "*/*").await;
     ensure!(metrics().await?.text().contains(r#"server_group="bi""#));

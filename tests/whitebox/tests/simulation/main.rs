@@ -11,7 +11,9 @@ mod node;
 mod safeties;
 mod scenarios;
 mod seeds;
+mod server_groups;
 mod spark;
+mod spark_cluster;
 mod work;
 mod world;
 mod writes;
@@ -25,15 +27,22 @@ const MAX_SEEDS: u64 = 3;
 
 /// Makes a test of each script, with the script's name.
 macro_rules! scripts {
-    ($($module:ident::$name:ident,)*) => {$(
+    ($setup:expr; $($module:ident::$name:ident,)*) => {$(
         #[test]
         fn $name() -> Result<()> {
-            play(stringify!($name), $module::$name)
+            play(stringify!($name), $setup, $module::$name)
         }
     )*};
 }
 
 scripts! {
+    server_groups::SETUP;
+    server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
+    server_groups::servers_come_and_go,
+}
+
+scripts! {
+    world::FIXED_SERVERS;
     deadlines::promised_times_hold,
     faults::random_faults,
     faults::random_reports,

@@ -10,14 +10,14 @@ use tokio::sync::mpsc;
 
 use super::net;
 use super::spark;
-use super::world::{Inside, NODES, Work, World, host};
+use super::world::{Inside, NODES, Setup, Work, World, host};
 
 const GRPC: u16 = 9090;
 /// Duration of a sync of the node's log.
 const SYNC_DURATION: Duration = Duration::from_micros(800);
 
-pub(crate) async fn run(world: World, id: u64) -> turmoil::Result {
-    let config = config(&world, id)?;
+pub(crate) async fn run(world: World, id: u64, setup: Setup) -> turmoil::Result {
+    let config = config(&world, id, setup)?;
     let work = world.open_work_channel(id);
     let environment = Environment {
         ports: [(Port::Grpc, net::listen(GRPC).await?)].into(),
@@ -29,7 +29,7 @@ pub(crate) async fn run(world: World, id: u64) -> turmoil::Result {
         to_nodes: Arc::new(net::channel),
         to_spark: Dial::with(net::channel),
         port_probe: net::probe_port,
-        launcher: None,
+        launcher: Some(world.cluster().clone()),
         lock: None,
         disk: Some(SimulatedDisk {
             log: world.log(id)?,
@@ -57,7 +57,7 @@ pub(crate) fn address(id: u64) -> String {
     format!("{}:{GRPC}", host(id))
 }
 
-fn config(world: &World, id: u64) -> Result<Config, Box<dyn std::error::Error>> {
+fn config(world: &World, id: u64, setup: Setup) -> Result<Config, Box<dyn std::error::Error>> {
     let mut set = vec![
         format!("libra.node.id={id}"),
         format!("libra.node.data-dir={}", world.data_dir(id).display()),
@@ -68,6 +68,7 @@ fn config(world: &World, id: u64) -> Result<Config, Box<dyn std::error::Error>> 
     ];
     let peers = NODES.map(|peer| format!("libra.cluster.peers.{peer}={}", address(peer)));
     set.extend(peers);
+    set.extend(setup.settings.iter().map(ToString::to_string));
     let options = LoadOptions {
         set,
         folder: world.data_dir(id),

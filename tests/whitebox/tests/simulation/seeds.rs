@@ -19,7 +19,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tracing_subscriber::EnvFilter;
 
-use super::world::{World, simulate};
+use super::world::{Setup, World, simulate};
 
 /// Environment variable with the seed to run in this process.
 const SEED: &str = "SEED";
@@ -28,13 +28,13 @@ const SEEDS: &str = "SEEDS";
 /// Prefix of each line of the story, which is the simulation's list of events.
 const LINE: &str = "story: ";
 
-fn number(variable: &str) -> Option<u64> {
+pub(crate) fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok()?.parse().ok()
 }
 
 /// Runs a script: with the seed in `SEED` in this process, or with seeds from 1 in separate
 /// processes. `test` is the name of the calling test.
-pub(crate) fn play<F>(test: &str, script: fn(World) -> F) -> Result<()>
+pub(crate) fn play<F>(test: &str, setup: Setup, script: fn(World) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + 'static,
 {
@@ -52,7 +52,7 @@ where
         mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
         log();
         let _clocks = SimClocksGuard::init();
-        simulate(seed, dir, script)
+        simulate(seed, dir, setup, script)
     });
     let story = playing
         .join()

@@ -24,6 +24,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use turmoil::Sim;
 
+use super::spark_cluster::{self, SparkCluster};
 use super::{node, spark};
 
 /// Ids of the coordinators.
@@ -34,6 +35,28 @@ pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(30);
 const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// Interval between two checks of a condition.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// What differs between the worlds of scripts.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup {
+    /// The step of simulated time. It is also the lowest latency of the network.
+    pub(crate) tick: Duration,
+    pub(crate) max_latency: Duration,
+    /// Time limit of the script.
+    pub(crate) duration: Duration,
+    /// Whether the host of Spark runs a cluster manager, in the place of two fixed servers.
+    pub(crate) launches_servers: bool,
+    /// Further configuration of each node, as `key=value`.
+    pub(crate) settings: &'static [&'static str],
+}
+
+pub(crate) const FIXED_SERVERS: Setup = Setup {
+    tick: Duration::from_millis(1),
+    max_latency: Duration::from_millis(4),
+    duration: Duration::from_secs(180),
+    launches_servers: false,
+    settings: &[],
+};
 
 /// A closure to run inside a node.
 pub(crate) type Work = Box<dyn FnOnce(Inside) -> BoxFuture<'static, ()> + Send>;
@@ -63,12 +86,13 @@ struct Shared {
     work_channels: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Work>>>,
     logs: Mutex<BTreeMap<u64, Arc<MemoryBackend>>>,
     sparks: Mutex<Vec<Arc<StubSpark>>>,
+    cluster: Arc<SparkCluster>,
     story: Mutex<Vec<String>>,
     /// Last known leader, so that the story has each change only once.
     leader: Mutex<Option<u64>>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -79,7 +103,12 @@ pub(crate) fn host(id: u64) -> String {
 
 /// Runs a script in a simulation with this seed and files in `dir`. Returns the story: one line for
 /// each event.
-pub(crate) fn simulate<F>(seed: u64, dir: TempDir, script: fn(World) -> F) -> Result<Vec<String>>
+pub(crate) fn simulate<F>(
+    seed: u64,
+    dir: TempDir,
+    setup: Setup,
+    script: fn(World) -> F,
+) -> Result<Vec<String>>
 where
     F: Future<Output = Result<()>> + 'static,
 {
@@ -87,17 +116,21 @@ where
     let world = World::new(seed, dir);
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
-        .simulation_duration(Duration::from_secs(180))
-        .tick_duration(Duration::from_millis(1))
-        .min_message_latency(Duration::from_millis(1))
-        .max_message_latency(Duration::from_millis(4))
+        .simulation_duration(setup.duration)
+        .tick_duration(setup.tick)
+        .min_message_latency(setup.tick)
+        .max_message_latency(setup.max_latency)
         .tcp_capacity(1 << 16)
         .build();
     let for_spark = world.clone();
-    sim.host(spark::HOST, move || spark::run(for_spark.clone()));
+    if setup.launches_servers {
+        sim.host(spark::HOST, move || spark_cluster::run(for_spark.clone()));
+    } else {
+        sim.host(spark::HOST, move || spark::run(for_spark.clone()));
+    }
     for id in NODES {
         let for_node = world.clone();
-        sim.host(host(id), move || node::run(for_node.clone(), id));
+        sim.host(host(id), move || node::run(for_node.clone(), id, setup));
     }
     let for_script = world.clone();
     sim.client("script", async move {
@@ -138,6 +171,7 @@ impl World {
             work_channels: Mutex::default(),
             logs: Mutex::new(NODES.into_iter().map(|id| (id, log())).collect()),
             sparks: Mutex::default(),
+            cluster: Arc::default(),
             story: Mutex::default(),
             leader: Mutex::default(),
         }))
@@ -145,6 +179,15 @@ impl World {
 
     pub(crate) fn seed(&self) -> u64 {
         self.0.seed
+    }
+
+    /// Simulated time since the start. It is the same on all hosts.
+    pub(crate) fn now() -> Duration {
+        turmoil::sim_elapsed().unwrap_or_default()
+    }
+
+    pub(crate) fn cluster(&self) -> &Arc<SparkCluster> {
+        &self.0.cluster
     }
 
     /// A random time below `below`.
@@ -225,7 +268,7 @@ impl World {
 
     /// Adds a line to the story.
     pub(crate) fn tell(&self, line: impl AsRef<str>) {
-        let at = turmoil::sim_elapsed().unwrap_or_default().as_millis();
+        let at = Self::now().as_millis();
         let line = format!("{at:>6} ms  {}", line.as_ref());
         tracing::info!("{line}");
         locked(&self.0.story).push(line);

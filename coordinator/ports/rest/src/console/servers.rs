@@ -114,7 +114,7 @@ fn server(server: &Server, max_pins: usize, group_path: &str) -> Markup {
                 span { (excerpt(&server.reason)) }
                 @if server.unreachable { span.error { "This node cannot use it." } }
                 @if !server.waits_for.is_empty() { span.error { "It waits for " (server.waits_for) "." } }
-                @if !server.outdated.is_empty() { span.muted { "It will be replaced: " (server.outdated) "." } }
+                @if !server.outdated.is_empty() { span.muted { "It is outdated: " (server.outdated) "." } }
                 @for pin in server.pinned_by.iter().take(max_pins) {
                     span.muted {
                         "Pinned by " a href={ "/sessions/" (pin.session_id) } { (pin.session_id) }
@@ -166,7 +166,11 @@ fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
                 path.need d=(steps(|it| it.need)) {}
             }
             div.period { (time(from_ms)) span { "now" } }
-            figcaption.legend { span.key data-key="have" { "servers" } span.key data-key="need" { "need" } }
+            figcaption.legend {
+                span.key data-key="have" { "servers" }
+                span.key data-key="need" { "need" }
+                span { "Within a minute, the chart shows the highest values." }
+            }
         }
     }
 }

@@ -1,0 +1,102 @@
+//! A group goes from no server to its `max`, to none, and back, without faults.
+
+use anyhow::{Result, ensure};
+use libra_proto::admin::WaitReason;
+use libra_proto::types::JobId;
+use libra_service::NameQuery;
+use tokio::time::{Instant, sleep};
+
+use super::clients::Client;
+use super::groups::{GROUPS, Groups, SECOND};
+use super::watch::watched;
+use crate::world::{NODES, World};
+
+const ENDLESS: &str = "/* stub: delay_ms=3600000 */ SELECT 1";
+
+pub(crate) async fn only_statements_wake_a_group_and_they_say_why_they_wait(
+    world: World,
+) -> Result<()> {
+    let groups = Groups::start(world).await?;
+    watched(&groups, Box::pin(script(&groups))).await
+}
+
+async fn script(groups: &Groups) -> Result<()> {
+    let world = &groups.world;
+    let [mut ann, bob, late] = [0, 1, 2].map(|it| Client::new(groups, it, GROUPS[0]));
+    world.cluster().lock().room = Some(1);
+    let first = ann.submit("SELECT 1").await?;
+    until_waiting_for(world, first, WaitReason::ServerStarting).await?;
+    ann.change_state(0).await?;
+    ann.change_state(1).await?;
+
+    let mut jobs = Vec::new();
+    for client in [&ann, &ann, &bob, &bob, &late] {
+        jobs.push(client.submit(ENDLESS).await?);
+    }
+    until_waiting_for(world, jobs[2], WaitReason::NoRoom).await?;
+    world.cluster().lock().room = None;
+    until_waiting_for(world, jobs[4], WaitReason::GroupAtMax).await?;
+    let has_moved = || async { Ok(world.read(NODES[0], jobs[3]).await??.started_at_ms > 0) };
+    world
+        .until("bob runs on the second server", has_moved)
+        .await?;
+    for job in jobs.into_iter().rev() {
+        world.cancel(NODES[0], job).await?;
+    }
+
+    // The nodes' probes and keep-alives go on too.
+    ensure!(
+        complete_names(world, &ann.session).await?,
+        "completion does not work"
+    );
+    let night = async {
+        groups.until_no_server().await?;
+        sleep(10 * SECOND).await;
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        biased;
+        ended = night => ended?,
+        failed = keep_completing(world, &ann.session) => failed?,
+    }
+    let launches = world.cluster().lock().drivers.len();
+    ensure!(launches == 2, "{launches} servers were launched");
+    ensure!(ann.check_state().await? == 2, "ann's state cannot be read");
+    world.until_registries_equal(&NODES).await
+}
+
+async fn until_waiting_for(world: &World, job: JobId, reason: WaitReason) -> Result<()> {
+    let waits = || async {
+        sleep(SECOND).await;
+        let found = world.at(world.one_of(&NODES), move |inside| async move {
+            inside
+                .service
+                .statement(&inside.service.caller(Instant::now()), job, None)
+                .await
+        });
+        let found = found.await??.waiting_for.unwrap_or_default();
+        ensure!(found.reason() == reason, "it waits for {found:?}");
+        Ok(true)
+    };
+    world
+        .until(&format!("{job} waits for {reason:?}"), waits)
+        .await
+}
+
+async fn keep_completing(world: &World, session: &str) -> Result<()> {
+    loop {
+        complete_names(world, session).await?;
+        complete_names(world, "not-created-yet").await?;
+        sleep(3 * SECOND).await;
+    }
+}
+
+/// Returns whether Spark has answered.
+async fn complete_names(world: &World, session: &str) -> Result<bool> {
+    let session = session.parse()?;
+    let names = world.at(world.one_of(&NODES), |inside| async move {
+        let caller = inside.service.caller(Instant::now());
+        Box::pin(inside.service.names(&caller, &session, &NameQuery::Tables)).await
+    });
+    Ok(names.await?.is_ok())
+}
