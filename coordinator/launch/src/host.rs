@@ -16,9 +16,9 @@ use tokio::process::{Child, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
-use crate::plugin::{file_url, plugin_jar};
+use crate::plugin::{JAR_IN_IMAGE, file_url, plugin_jar};
 use crate::settings::{self, properties, set};
-use crate::{Conf, LaunchSpec, Program, SERVER_CLASS, SubmitError, kubernetes};
+use crate::{Conf, LaunchSpec, Program, SERVER_CLASS, SubmitError};
 
 /// The environment variable with the secret that proves that Libra has launched the driver. A Standalone cluster
 /// passes a variable to the driver only if its name starts with `SPARK_`.
@@ -128,7 +128,7 @@ impl Host {
         Ok(match (&self.launch.jar, self.launch.manager()) {
             (Some(jar), _) if jar.starts_with('/') => file_url(Path::new(jar)),
             (Some(jar), _) => jar.clone(),
-            (None, Some(Manager::Kubernetes)) => kubernetes::JAR_IN_IMAGE.to_owned(),
+            (None, Some(Manager::Kubernetes)) => JAR_IN_IMAGE.to_owned(),
             (None, _) => file_url(self.plugin.get_or_try_init(build).await?),
         })
     }

@@ -11,6 +11,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
+/// Location of the plug-in's jar in the container images. Older images have only this name, and newer ones have both.
+pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark-pools.jar";
 /// The jar in the container images, by its present and its earlier name.
 const IMAGE_JARS: [&str; 2] = [
     "/opt/libra/libra-spark.jar",

@@ -13,8 +13,9 @@ pub(super) fn last_after<'a>(log: &'a str, mark: &str) -> Option<&'a str> {
 pub(super) fn reason(log: &str) -> String {
     const STATE: &str = "State of driver";
     // In Spark's log, an explanation follows each of these marks. The marks of better explanations come first.
-    const MARKS: [&str; 6] = [
+    const MARKS: [&str; 7] = [
         "Caused by: ",
+        "Failing this attempt.Diagnostics: ",
         "Exception in thread \"main\" ",
         "Exception from cluster was: ",
         "Error: ",
@@ -43,6 +44,10 @@ mod tests {
     fn the_reason_is_the_line_that_says_most() {
         for (log, expected) in [
             ("", ""),
+            (
+                "Failing this attempt.Diagnostics: No space\nException in thread \"main\" failed status",
+                "No space",
+            ),
             ("a\n\nlast words\n\n", "last words"),
             (
                 "Error: Master must start with yarn\nRun with --help",

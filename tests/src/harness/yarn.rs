@@ -97,6 +97,11 @@ impl Yarn {
                 "yarn.nodemanager.disk-health-checker.enable",
                 "false".to_owned(),
             ),
+            // By default, YARN does not use a disk that is 90 % full.
+            (
+                "yarn.nodemanager.disk-health-checker.max-disk-utilization-per-disk-percentage",
+                "100".to_owned(),
+            ),
             ("yarn.nodemanager.vmem-check-enabled", "false".to_owned()),
             ("yarn.scheduler.capacity.root.queues", "default".to_owned()),
             (

@@ -21,11 +21,9 @@ use crate::host::{Driver, Host};
 use crate::spark_submit::SparkSubmit;
 use crate::{
     Conf, DriverState, LaunchSpec, Launcher, ListedDriver, Program, REQUEST_TIMEOUT, SubmitError,
-    causes,
+    causes, spark_log,
 };
 
-/// Location of the plug-in's jar in the container images. Older images have only this name, and newer ones have both.
-pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark-pools.jar";
 const WAITS_FOR: &str = "Kubernetes to start the driver's pod";
 const SCHEME: &str = "k8s://";
 /// Kubernetes puts the credentials of a pod here.
@@ -248,7 +246,14 @@ fn state(pod: &Value) -> DriverState {
         .find(|it| it["name"] == *name)
         .unwrap_or(&Value::Null);
     let (ended, waiting) = (&driver["state"]["terminated"], &driver["state"]["waiting"]);
+    let is_batch = pod["metadata"]["labels"][pod::BATCH_LABEL].is_string();
     match status["phase"].as_str() {
+        // Spark ends with this code if it refuses a setting. The message has the last lines of its output.
+        _ if ended["exitCode"] == 1 && ended["message"].is_string() && !is_batch => {
+            DriverState::Failed(spark_log::reason(
+                ended["message"].as_str().unwrap_or_default(),
+            ))
+        }
         // An eviction has its reason in the pod's status.
         _ if ended.is_object() && status["reason"].is_null() => {
             DriverState::Gone(with_reason("its pod has ended", ended))

@@ -35,7 +35,7 @@ fn batch(settings: &str) -> Driver {
             conf: conf(&format!(".container.image=spark:4\n{settings}")),
         },
         program: Program::Batch,
-        jar: JAR_IN_IMAGE.to_owned(),
+        jar: crate::plugin::JAR_IN_IMAGE.to_owned(),
         arguments: vec!["batch-7".to_owned(), "http://a:1,http://b:2".to_owned()],
         environment: conf("SPARK_LIBRA_SECRET=s"),
     }
@@ -306,6 +306,12 @@ fn the_status_of_a_pod_tells_what_its_driver_does() {
             json!({ "terminated": { "reason": "OOMKilled" } })
         ),
         ended("OOMKilled")
+    );
+    let refused =
+        json!({ "exitCode": 1, "message": "Exception in thread \"main\" no cores\n\tat x" });
+    assert_eq!(
+        container("Failed", json!({ "terminated": refused })),
+        DriverState::Failed("no cores".to_owned())
     );
     assert_eq!(
         of(json!({ "phase": "Failed", "reason": "Evicted", "message": "no disk" })),

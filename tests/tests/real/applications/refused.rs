@@ -13,16 +13,16 @@ const FALLBACK: &str = "so spark-submit launches a server";
 async fn long_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_reason() -> Result<()>
 {
     let spark = Standalone::start(4, 4).await?;
-    let log = wait_and_fail(&spark, "spark.executor.memory is `a lot`").await?;
+    let log = wait_and_fail(&spark).await?;
     ensure!(!log.contains(FALLBACK), "{log}");
     // Nothing listens on this port, as with a master that has no REST API.
-    let log = wait_and_fail(&spark.submit_through(1), "Executor memory").await?;
+    let log = wait_and_fail(&spark.submit_through(1)).await?;
     ensure!(log.contains(FALLBACK), "{log}");
     Ok(())
 }
 
-/// Returns the log of the coordinator. `reason` is a part of the error for a wrong size.
-async fn wait_and_fail(spark: &Standalone, reason: &str) -> Result<String> {
+/// Returns the log of the coordinator.
+async fn wait_and_fail(spark: &Standalone) -> Result<String> {
     let libra = spark
         .configure_node(Libra::on(UNREACHABLE_SPARK))
         .start()
@@ -46,7 +46,11 @@ async fn wait_and_fail(spark: &Standalone, reason: &str) -> Result<String> {
     })
     .await?;
     let error = failed.error.context("no reason")?;
-    ensure!(error.message.contains(reason), "{}", error.message);
+    ensure!(
+        error.message.contains("spark.executor.memory is `a lot`"),
+        "{}",
+        error.message
+    );
 
     // A waiting driver does not start after its session has closed.
     libra
