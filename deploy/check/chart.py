@@ -41,7 +41,7 @@ REFUSED = [
     ('launch={"serverGroups": {"bi": {"max": 2}}}', "launch.enabled"),
     ('launch={"enabled": true, "serverGroups": {"default": {"max": 2}}}', "spark.remote"),
     ('launch={"enabled": true, "serverGroups": {"bi": {"idleMinutes": 2}}}', "idleMinutes"),
-    ('launch={"enabled": true, "serverGroups": {"bi": {"slots": 0}}}', "slots"),
+    ('launch={"enabled": true, "serverGroups": {"bi": {"max": 0}}}', "max"),
 ]
 
 

@@ -36,6 +36,13 @@ LAKE_WAREHOUSE=s3a://lake/tables podman-compose --podman-path "$work/podman" \
 step "shell scripts"
 shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar}.sh
 
+step "class archive"
+if command -v javac >/dev/null; then
+  "$PYTHON" "$HERE/archive.py" "$work/spark"
+else
+  echo "javac is not installed: left out"
+fi
+
 step "unit of systemd"
 if command -v systemd-analyze >/dev/null; then
   # The binary need not be installed where this runs.

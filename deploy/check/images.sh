@@ -27,6 +27,9 @@ step "whereq/libra"
 "${build[@]}" "${libra[@]}" -f "$DEPLOY/Dockerfile" -t whereq/libra "$root"
 step "whereq/libra-spark:4.3.0"
 "${build[@]}" -f "$DEPLOY/spark/Dockerfile" -t whereq/libra-spark:4.3.0 "$root"
+step "Spark loads its classes from the archive"
+"$PODMAN" run --rm --network none -e SPARK_SUBMIT_OPTS=-Xlog:class+load whereq/libra-spark:4.3.0 --version >"$work/classes" 2>&1
+grep -q 'deploy.SparkSubmit source: shared objects file' "$work/classes" || fail "it does not: $(grep -v class,load "$work/classes")"
 step "whereq/libra-with-spark"
 "${build[@]}" "${libra[@]}" -f "$DEPLOY/Dockerfile" --target with-spark --build-arg SPARK_BASE=whereq/libra-spark:4.3.0 \
   -t whereq/libra-with-spark "$root"

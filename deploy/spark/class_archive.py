@@ -151,6 +151,9 @@ def main():
     spark, folder, java = options.spark.resolve(), options.folder.resolve() / "class-archives", find_java()
     if not any(spark.glob("jars/spark-core_*.jar")):
         sys.exit(f"{spark} is not a Spark: it has no jars/spark-core_*.jar")
+    # findings/class-archive-path.sh shows why.
+    if not re.fullmatch(r"[\w/.+@~-]+", str(spark), re.ASCII):
+        sys.exit(f"Java 17 takes no classes of {spark} from an archive; allowed in this path are a-z, A-Z, 0-9 and _.+@~-")
     # Spark puts this jar first too, because other jars may contain older copies of it.
     jars = sorted(map(str, spark.glob("jars/*.jar")), key=lambda jar: ("/slf4j-api-" not in jar, jar))
     folder.mkdir(parents=True, exist_ok=True)

@@ -160,3 +160,15 @@ async fn assert_all_fail(spark: &SparkSession, kind: SparkErrorKind) {
     assert_eq!(spark.status(&operation).await.unwrap_err().kind, kind);
     assert_eq!(spark.poison(&operation).await.unwrap_err().kind, kind);
 }
+
+#[tokio::test]
+async fn real_a_warm_up_succeeds_and_leaves_no_table() {
+    client().warm_up(1).await.unwrap();
+    let spark = open().await.spark;
+    for name in ["libra_files", "libra_warm_up"] {
+        let error = run(&spark, &format!("SELECT * FROM {name}"))
+            .await
+            .unwrap_err();
+        assert_eq!(error.error.error_class, "TABLE_OR_VIEW_NOT_FOUND");
+    }
+}

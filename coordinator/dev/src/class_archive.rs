@@ -13,6 +13,8 @@ use crate::watchdog::{self, Watched};
 
 const SCRIPT: &str = include_str!("../../../deploy/spark/class_archive.py");
 const ARCHIVE: &str = "spark.jsa";
+/// Lets the user's statements come first. Linux may share the processor by session, and then `nice` alone does nothing.
+const LOW_PRIORITY: &str = r#"echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@""#;
 const WITHOUT: &str = "Spark starts more slowly, without a class archive";
 
 /// An archive that the cache lacks. Dropping it ends the work on it at once.
@@ -39,9 +41,10 @@ pub(crate) fn prepare(pyspark: &mut Pyspark, plugin: &Path, data: &Path) -> Opti
         .ok()?;
     let is_missing = !home.join(ARCHIVE).exists();
     pyspark.java_home = Some(home);
-    // The user's statements come first.
-    let mut command = Command::new("nice");
-    command.args(["-n", "19", "python3"]).args(arguments);
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", LOW_PRIORITY, "sh", "python3"])
+        .args(arguments);
     is_missing.then(|| MissingArchive {
         command,
         log: data.join("class-archive.log"),

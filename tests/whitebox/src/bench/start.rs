@@ -40,7 +40,9 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Report> {
     let mut report = Report::begin("start")?;
     let folder = tempfile::tempdir()?;
-    let plugin = build_plugin(folder.path())?;
+    // The archive's Java knows the plug-in by this name.
+    let plugin = folder.path().join("libra-spark.jar");
+    std::fs::copy(build_plugin(folder.path())?, &plugin)?;
     let java = make_archive(&plugin, options.cache.as_deref().unwrap_or(folder.path()))?;
     let metastore = Metastore::start().await?;
     let builder = |side| {

@@ -130,6 +130,7 @@ fn create(sql: &str, rest: &str) -> Statement {
             }
         }
         Some(at) => written(&rest[at + 2..], name),
+        None if words[kind] == "view" => nothing(),
         None => Statement::run(Script::table(Table::nothing(), 1, 1).written(Some(name), 0)),
     }
 }
