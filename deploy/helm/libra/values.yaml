@@ -20,7 +20,8 @@ clusterName: libra
 clusterDomain: cluster.local
 
 spark:
-  # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"]. Without `launch`, one of these two is needed.
+  # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"].
+  # Without `launch`, one of these two is needed.
   # deploy/docs/runaways.md has settings for these servers. The applications of `launch` have them already.
   # Give each one task slot more than it has processors (deploy/docs/reserves.md).
   remote: []
@@ -48,8 +49,9 @@ launch:
   # ci/lake-values.yaml has the images and values for Delta tables in an object store.
   image: whereq/libra-spark:4.3.0
   # Groups of Spark servers that come and go with the load, by name, with the keys of `spark.server-groups`.
-  # The group `default` takes the place of `spark.remote`. Shared servers need a shared catalog, such as `metastore`.
-  # They keep the uploads of sessions in its warehouse. ci/elastic-values.yaml is a whole example.
+  # The group `default` takes the place of `spark.remote`. Shared servers need a shared catalog,
+  # such as `metastore`. They keep the uploads of sessions in its warehouse.
+  # ci/elastic-values.yaml is a whole example.
   #   default: {min: 0, max: 3, idle-minutes: 10, slots: 10, config: {spark.executor.instances: 4}}
   serverGroups: {}
 
