@@ -8,7 +8,8 @@ use libra_config::cluster_settings::{self, SettingView};
 use libra_config::{Config, Port};
 use libra_proto::registry::{
     CreateSession, EndpointRecord, NodeRecord, PoolRecord, PutEndpoint, PutServerGroup,
-    RegisterNode, Rejection, RejectionCode, RemoveEndpoint, SeedEndpoints, SeedPools, command,
+    RegisterNode, Rejection, RejectionCode, RemoveEndpoint, RemoveServerGroup, SeedEndpoints,
+    SeedPools, command,
 };
 use libra_proto::types::UserName;
 use libra_service::{NodeIdentity, RaftRegistry, endpoints_of_file};
@@ -160,12 +161,32 @@ async fn seed_endpoints(registry: &RaftRegistry, config: &Config) -> Result<(), 
     Ok(())
 }
 
-/// Adds the server groups of this node's file that the registry lacks. A node without peers also updates those that no
-/// command has changed.
+/// Adds the server groups of this node's file that the registry lacks. A node without peers also updates and removes
+/// those that no command has changed.
 async fn seed_server_groups(
     registry: &RaftRegistry,
     config: &Config,
 ) -> Result<(), BootstrapError> {
+    let dropped: Vec<String> = registry.view(|registry| {
+        let groups = registry
+            .server_group_names()
+            .filter_map(|it| registry.server_group(it));
+        let dropped =
+            groups.filter(|it| it.from_file && !config.spark.server_groups.contains_key(&it.name));
+        dropped.map(|it| it.name.clone()).collect()
+    });
+    for name in dropped
+        .into_iter()
+        .filter(|_| config.cluster.peers.is_empty())
+    {
+        let remove = command::Kind::RemoveServerGroup(RemoveServerGroup { name: name.clone() });
+        match registry.propose(remove).await {
+            Proposed::Rejected(_) => tracing::warn!(
+                "the server group {name} is no longer in this node's file, but stays because it is in use"
+            ),
+            other => into_result("removing a server group", other)?,
+        }
+    }
     for (name, settings) in &config.spark.server_groups {
         let known = registry
             .view(|it| it.server_group(name).cloned())

@@ -1,4 +1,4 @@
-"""Runs batches of two users on the Kubernetes that kubectl names, while coordinators and pods are killed.
+"""Runs batches and a server group on the Kubernetes that kubectl names, while coordinators and pods are killed.
 
 `kubernetes.py LIBRA FOLDER [CASE]...`: LIBRA is the binary, and FOLDER a new folder of the only node, for the volumes.
 """
@@ -10,12 +10,14 @@ import pathlib
 import signal
 import subprocess
 import sys
+import urllib.parse
 import uuid
 
 from client import call, expect, get, until
 
 LIBRA, FOLDER = sys.argv[1], pathlib.Path(sys.argv[2])
 CHART = pathlib.Path(__file__).parents[1] / "helm/libra"
+SERVER_GROUPS = pathlib.Path(__file__).resolve().parents[2] / "tests/src/scenarios/server_groups/main.py"
 # Seconds. On 2 cores a program needs more than a minute for its first executor.
 LIMIT = 420
 FEW_CORES = {"requests": {"cpu": "50m"}}
@@ -276,9 +278,23 @@ def a_pod_that_a_leader_has_left_is_deleted():
 
 
 def until_only_libra_runs():
-    # The pod of a session's driver stays after its end, as with spark-submit.
-    is_left = lambda pod: "libra-batch" in pod["metadata"]["labels"] or pod["status"]["phase"] != "Succeeded"
-    until(120, "no pod of a driver or an executor is left", lambda: not any(map(is_left, pods("spark-role"))))
+    until(120, "no pod of a driver or an executor is left", lambda: not pods("spark-role"))
+
+
+def servers_come_and_go_with_the_load():
+    """The steps of `libra-chaos server-groups`. They change the session mode, so this case is the last."""
+    for setting in (("session.mode", "SHARED"), ("session.default", "per-user"), ("rights", "off")):
+        run(LIBRA, "admin", "settings", "set", *setting)
+    tokens = {user: (FOLDER / f"{user}.token").read_text() for user in ("alice", "bob")}
+    variables = {
+        "TOKENS": json.dumps({"admin": os.environ["LIBRA_TOKEN"], **tokens}),
+        "PYTHONPATH": str(pathlib.Path(os.environ["SPARK_HOME"]).parent),
+    }
+    url = os.environ["LIBRA_URL"]
+    command = [f"{os.environ['LIBRA_TEST_CLIENTS']}/bin/python", "-B", SERVER_GROUPS, "day", "spare", "end", "--rest", url]
+    command += ["--connect", f"{urllib.parse.urlsplit(url).hostname}:15003", "--config", '{"spark.executor.cores": "2"}']
+    expect(subprocess.call(command, env=os.environ | variables) == 0, "a step has failed")
+    until_only_libra_runs()
 
 
 CASES = [
@@ -289,6 +305,7 @@ CASES = [
     a_driver_without_a_machine_tells_why,
     drivers_leave_room_for_an_executor_in_the_quota,
     a_pod_that_a_leader_has_left_is_deleted,
+    servers_come_and_go_with_the_load,
 ]
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs the chart on a real Kubernetes, with the images that images.sh has built. Then two users run batches there
-# (kubernetes.py). node.sh says what must be installed.
+# Installs the chart on a real Kubernetes, with the images that images.sh has built. Then two users run batches and
+# work in a server group there (kubernetes.py). node.sh says what must be installed. SPARK_HOME must name a PySpark, and
+# LIBRA_TEST_CLIENTS the venv of tests/clients: `tests/run build` puts both into its cache.
 #
 #   deploy/check/kubernetes.sh path/of/libra
 set -euo pipefail
@@ -11,6 +12,7 @@ source "$HERE/containers.sh"
 # shellcheck source=deploy/check/node.sh
 source "$HERE/node.sh"
 libra="$(realpath "${1:?usage: $0 path/of/libra}")"
+: "${SPARK_HOME:?must name a PySpark}" "${LIBRA_TEST_CLIENTS:?must name the venv of tests/clients}"
 podman_apart
 python_tools
 on_node "${BASH_SOURCE[0]}" "$libra"

@@ -17,16 +17,16 @@ const OBJECTS: [&str; 4] = [
     "CREATE TEMPORARY FUNCTION libra_twice(x BIGINT) RETURNS BIGINT RETURN 2 * x",
     "CREATE TEMPORARY VIEW libra_numbers AS SELECT id, libra_twice(id) AS twice FROM range(0, 1000, 1, 2)",
 ];
-/// Typical first statements of users.
+/// Typical first statements of users. They fail if the catalog does not answer, but need no schema in it.
 const QUERIES: [&str; 3] = [
     "SELECT 1",
-    "SHOW TABLES",
+    "SHOW SCHEMAS",
     "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part",
 ];
 /// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no right and
 /// leave nothing behind. The table does not exist: only its lookup counts.
 const CATALOG: [&str; 4] = [
-    "SHOW SCHEMAS",
+    "SHOW TABLES",
     "DESCRIBE TABLE libra_warm_up",
     "CREATE TEMPORARY VIEW libra_files (id BIGINT, name STRING) USING parquet",
     "SELECT name, sum(id) FROM libra_files WHERE id > 0 GROUP BY name",

@@ -46,8 +46,8 @@ const ELASTIC_GROUP: [&str; 9] = [
     "spare=0",
     "idle-minutes=1",
     "max-age-hours=24",
-    "slots=2",
-    // One executor, with a core for each slot and one for the reserve of the pool `interactive`.
+    "slots=3",
+    // One executor, with a core for each slot. One of each is reserved for the pool `interactive`.
     "config.spark.executor.instances=1",
     "config.spark.executor.cores=3",
     "config.spark.cores.max=3",

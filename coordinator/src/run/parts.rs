@@ -260,7 +260,7 @@ impl Parts {
         let (launcher, probe) = (Arc::clone(&self.launcher), self.port_probe);
         tasks.spawn(
             "applications",
-            libra_applications::run(service, registry, identity, client, launcher, probe),
+            libra_servers::run(service, registry, identity, client, launcher, probe),
         );
         tasks
     }

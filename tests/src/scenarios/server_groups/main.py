@@ -52,7 +52,9 @@ TOKENS = json.loads(os.environ["TOKENS"])
 
 admin = Rest(ARGS.rest, "admin", TOKENS["admin"]).call
 threads = ThreadPoolExecutor(32)
-settings = {"min": 0, "max": 1, "spare": 0, "slots": SLOTS, "idleMinutes": 60, "config": {"spark.sql.session.timeZone": ZONE, **ARGS.config}}
+settings = {"min": 0, "max": 1, "spare": 0, "slots": SLOTS, "idleMinutes": 60}
+# Tasks sleep with `reflect`, which counts as code.
+settings["config"] = {"spark.sql.session.timeZone": ZONE, "spark.libra.repeatQueriesWithCode": "true", **ARGS.config}
 users = {}
 # For each inserted row, whether its INSERT has succeeded.
 marks = {}
@@ -128,17 +130,20 @@ def sit_down(kind, address, user):
     """Opens a session with a view and a secret. PySpark also uploads rows."""
     client = kind(address, user, TOKENS[user])
     client.run(f"CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT '{client.name}' AS name")
-    client.run(f"SET my.password=of-{client.name}")
+    # SQL cannot read a secret setting. The plug-in encrypts this variable in the same way.
+    client.run(f"DECLARE OR REPLACE my_password STRING DEFAULT 'of-{client.name}'")
     if kind is PySpark:
+        client.spark.conf.set("my.password", client.name)
         client.spark.conf.set("spark.sql.session.localRelationCacheThreshold", 1000)
         client.spark.createDataFrame(pandas.DataFrame({"n": range(1000)})).createTempView("uploaded")
     return client
 
 
 def check_session(client):
-    found = client.run("SELECT concat_ws(' ', name, '${my.password}', current_user(), current_timezone()) FROM mine")
+    found = client.run("SELECT concat_ws(' ', name, my_password, current_user(), current_timezone()) FROM mine")
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):
+        expect(client.spark.conf.get("my.password") == client.name, f"{client.name} has another secret setting")
         expect(client.run("SELECT sum(n) FROM uploaded") == "499500", f"{client.name} has other uploaded rows")
 
 
@@ -226,6 +231,11 @@ def day():
     check_state()
 
 
+def seconds_queued(statement):
+    submitted, started = (datetime.datetime.fromisoformat(statement[it]) for it in ("submittedAt", "startedAt"))
+    return (started - submitted).total_seconds()
+
+
 def spare():
     """Alice fills the server. The statements of the others start on the spare one."""
     one_server()
@@ -237,9 +247,8 @@ def spare():
     for client in (it for it in users.values() if it is not alice):
         mark = uuid.uuid4().hex
         expect(client.run(f"SELECT {SERVER}, '{mark}' FROM mine") != full, f"{client.name} has run on the full server")
-        statement = next(it for it in admin("GET", "statements")["statements"] if mark in it["code"])
-        submitted, started = (datetime.datetime.fromisoformat(statement[it]) for it in ("submittedAt", "startedAt"))
-        seconds = (started - submitted).total_seconds()
+        # A client of Spark Connect can need two statements for one query.
+        seconds = max(seconds_queued(it) for it in admin("GET", "statements")["statements"] if mark in it["code"])
         report(sample=["seconds until a statement starts on the spare server", seconds])
         expect(seconds <= SPARE_WITHIN_SECONDS, f"{client.name} has waited {seconds} s beside a spare server")
     for job in jobs:
@@ -251,11 +260,20 @@ def until_replaced(old, seen):
     until("all users work on a new server", lambda: old not in servers() and all(len(it) > 1 for it in seen.values()))
 
 
+def chatter(client, old):
+    """Makes calls that are no statements, so that the move of the session meets one."""
+    until("the next server warms up", lambda: servers() - servers("starting") - {old})
+    while old in servers():
+        for _ in range(5):
+            assert client.spark.sql("SELECT * FROM mine, uploaded").columns == ["name", "n"]
+
+
 def replacement():
     old = one_server()
     with load() as seen:
         until("all users work", lambda: all(seen.values()))
         configure({"spark.sql.shuffle.partitions": "3"})
+        each(lambda it: chatter(it, old), [users["PySpark-alice"], users["PySpark-bob"]])
         until_replaced(old, seen)
     found = each(lambda it: it.run("SELECT '${spark.sql.shuffle.partitions}'"))
     expect(set(found) == {"3"}, f"the sessions do not have the new setting: {found}")

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use libra_proto::admin::WaitReason;
 use libra_proto::types::JobId;
-use libra_service::NameQuery;
+use libra_service::{ErrorCode, NameQuery};
 use tokio::time::{Instant, sleep};
 
 use super::clients::Client;
@@ -44,21 +44,16 @@ async fn script(groups: &Groups) -> Result<()> {
         world.cancel(NODES[0], job).await?;
     }
 
-    // The nodes' probes and keep-alives go on too.
-    ensure!(
-        complete_names(world, &ann.session).await?,
-        "completion does not work"
-    );
-    let night = async {
-        groups.until_no_server().await?;
-        sleep(10 * SECOND).await;
-        anyhow::Ok(())
-    };
-    tokio::select! {
-        biased;
-        ended = night => ended?,
-        failed = keep_completing(world, &ann.session) => failed?,
+    // The nodes' probes and keep-alives go on all the time.
+    groups.until_no_server().await?;
+    for session in [&ann.session, "not-created-yet"] {
+        let refusal = complete_names(world, session).await?;
+        ensure!(
+            refusal == Some(ErrorCode::SessionStarting),
+            "completion gives {refusal:?}"
+        );
     }
+    sleep(10 * SECOND).await;
     let launches = world.cluster().lock().drivers.len();
     ensure!(launches == 2, "{launches} servers were launched");
     ensure!(ann.check_state().await? == 2, "ann's state cannot be read");
@@ -83,20 +78,12 @@ async fn until_waiting_for(world: &World, job: JobId, reason: WaitReason) -> Res
         .await
 }
 
-async fn keep_completing(world: &World, session: &str) -> Result<()> {
-    loop {
-        complete_names(world, session).await?;
-        complete_names(world, "not-created-yet").await?;
-        sleep(3 * SECOND).await;
-    }
-}
-
-/// Returns whether Spark has answered.
-async fn complete_names(world: &World, session: &str) -> Result<bool> {
+/// Returns the error, if any.
+async fn complete_names(world: &World, session: &str) -> Result<Option<ErrorCode>> {
     let session = session.parse()?;
     let names = world.at(world.one_of(&NODES), |inside| async move {
         let caller = inside.service.caller(Instant::now());
         Box::pin(inside.service.names(&caller, &session, &NameQuery::Tables)).await
     });
-    Ok(names.await?.is_ok())
+    Ok(names.await?.err().map(|it| it.code))
 }

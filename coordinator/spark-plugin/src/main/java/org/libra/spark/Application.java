@@ -123,7 +123,7 @@ public final class Application {
     try {
       SparkVersion.checkCompatible();
       if (Boolean.getBoolean("spark.libra.sharedServer")) {
-        // Each session can read the server's settings. With the token it could act as any user.
+        // As a setting, the token would be copied into the session of each user.
         JdkInternals.setEnvironmentVariable("SPARK_CONNECT_AUTHENTICATE_TOKEN", token);
         // Spark's own Connect server keeps the uploads of sessions apart in this way.
         System.setProperty("spark.sql.artifact.isolation.enabled", "true");
@@ -168,7 +168,8 @@ public final class Application {
     while (cause.getCause() != null && cause.getCause() != cause) {
       cause = cause.getCause();
     }
-    return cause.getMessage() == null ? cause.toString() : cause.getMessage();
+    boolean needsType = cause.getMessage() == null || cause instanceof ClassNotFoundException;
+    return needsType ? cause.toString() : cause.getMessage();
   }
 
   private Report running(SparkContext context) {

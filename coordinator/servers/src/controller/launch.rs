@@ -38,14 +38,9 @@ impl Controller {
     }
 
     /// Launches a server. `failures` is the number of its drivers that have died during startup.
-    pub(super) async fn launch(
-        &mut self,
-        config: &Config,
-        application: &ServerRecord,
-        failures: u32,
-    ) {
+    pub(super) async fn launch(&mut self, config: &Config, server: &ServerRecord, failures: u32) {
         let (secret, secret_hash) = new_secret();
-        let before = application.launch.as_ref();
+        let before = server.launch.as_ref();
         let attempt = before.map_or(0, |it| it.attempt).saturating_add(1);
         let launch = Launch {
             attempt,
@@ -61,24 +56,19 @@ impl Controller {
             },
             ..Launch::default()
         };
-        let application = ServerRecord {
+        let server = ServerRecord {
             launch: Some(launch),
             driver: None,
-            ..application.clone()
+            ..server.clone()
         };
         // Before the submission, the registry must show that a driver may exist.
-        if !self.propose(put_server(application.clone())).await {
+        if !self.propose(put_server(server.clone())).await {
             return;
         }
-        let is_shared = application.is_elastic();
+        let is_shared = server.is_elastic();
 
-        let (id, session_id) = (application.id, application.session_id);
-        tracing::info!(
-            application = id,
-            session_id,
-            attempt,
-            "launching a Spark application"
-        );
+        let (id, session_id) = (server.id, server.session_id);
+        tracing::info!(server = id, session_id, attempt, "launching a Spark server");
         let name = match session_id.as_str() {
             _ if is_shared => format!("libra {id}"),
             "" => "libra standby".to_owned(),
@@ -89,7 +79,7 @@ impl Controller {
             attempt,
             secret,
             coordinators: self.service.rest_urls(self.registry.node_id().0),
-            conf: server_conf(config, name, application.conf, is_shared),
+            conf: server_conf(config, name, server.conf, is_shared),
         };
         let attempt = Attempt::start(Arc::clone(&self.launcher), spec, Arc::clone(&self.exits));
         self.attempts.insert(id, attempt);

@@ -1,4 +1,4 @@
-//! Looks after applications: collects what this node observes, asks [`decide`] for the next step, and carries it out.
+//! Looks after servers: collects what this node observes, asks [`decide`] for the next step, and carries it out.
 
 mod attempt;
 mod launch;
@@ -28,16 +28,16 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed, REPORT_TIMEOUT};
 
-/// Interval between two checks of all applications.
+/// Interval between two checks of all servers.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Replaces [`INTERVAL`] on a node that launches no applications.
+/// Replaces [`INTERVAL`] on a node that launches no servers.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks whether a port of a host accepts connections.
 type PortProbe = fn(String, u16) -> BoxFuture<'static, PortState>;
 
-/// Looks after the applications whose controller is this node. Never returns.
+/// Looks after the servers whose controller is this node. Never returns.
 pub async fn run(
     service: BackgroundService,
     registry: RaftRegistry,
@@ -75,7 +75,7 @@ pub async fn run(
     }
 }
 
-/// What [`run`] knows about the applications. The key of each map is the application's id.
+/// What [`run`] knows about the servers. The key of each map is the server's id.
 struct Controller {
     service: BackgroundService,
     registry: RaftRegistry,
@@ -107,9 +107,9 @@ struct Contact {
     unreachable_since: Option<Instant>,
 }
 
-struct Application {
+struct Server {
     record: ServerRecord,
-    /// Whether this node is the application's controller.
+    /// Whether this node is the server's controller.
     is_controller: bool,
 }
 
@@ -118,24 +118,24 @@ impl Controller {
         let config = self.service.config();
         let is_leader = self.registry.leadership().borrow().is_some();
         let node = self.registry.node_id().0;
-        let all: Vec<Application> = self.registry.view(|registry| {
-            let applications = registry.launched_servers().map(|record| Application {
+        let all: Vec<Server> = self.registry.view(|registry| {
+            let servers = registry.launched_servers().map(|record| Server {
                 is_controller: registry
                     .controller_of(record)
                     .map_or(is_leader, |owner| owner == node),
                 record: record.clone(),
             });
-            applications.collect()
+            servers.collect()
         });
         self.forget_others(&all);
         self.forget_drivers(&all);
         self.probe_ports(&all).await;
-        for application in &all {
-            let observed = self.observe(&config, application);
-            let application = &application.record;
-            self.tend_process(application, &observed);
-            if let Some(act) = decide::next_act(application, &observed)
-                && let Some(change) = self.carry_out(&config, application, act).await
+        for server in &all {
+            let observed = self.observe(&config, server);
+            let server = &server.record;
+            self.tend_process(server, &observed);
+            if let Some(act) = decide::next_act(server, &observed)
+                && let Some(change) = self.carry_out(&config, server, act).await
             {
                 self.propose(change).await;
             }
@@ -148,9 +148,9 @@ impl Controller {
         }
     }
 
-    /// Drops data that this node no longer needs, because the application has left the registry or has another
+    /// Drops data that this node no longer needs, because the server has left the registry or has another
     /// controller.
-    fn forget_others(&mut self, all: &[Application]) {
+    fn forget_others(&mut self, all: &[Server]) {
         let known = all
             .iter()
             .map(|it| (it.record.id.as_str(), it.is_controller));
@@ -170,7 +170,7 @@ impl Controller {
 
     /// Removes the cluster manager's records of drivers that the registry no longer names. Every node does this, so that
     /// the death of one node leaves nothing behind.
-    fn forget_drivers(&mut self, all: &[Application]) {
+    fn forget_drivers(&mut self, all: &[Server]) {
         let launches = all.iter().filter_map(|it| it.record.launch.as_ref());
         let named = launches.map(|it| it.submission.clone()).collect();
         for submission in std::mem::replace(&mut self.submissions, named) {
@@ -182,11 +182,11 @@ impl Controller {
     }
 
     /// Tries to connect to each driver that this node looks after, and records when the connections began to fail.
-    async fn probe_ports(&mut self, all: &[Application]) {
-        let controlled = all.iter().filter(|application| application.is_controller);
+    async fn probe_ports(&mut self, all: &[Server]) {
+        let controlled = all.iter().filter(|server| server.is_controller);
         let probe = self.port_probe;
-        let probes = controlled.filter_map(|application| {
-            let record = &application.record;
+        let probes = controlled.filter_map(|server| {
+            let record = &server.record;
             let driver = record.driver.as_ref().filter(|driver| driver.port != 0)?;
             Some(async move { (&record.id, port_state(probe, driver).await) })
         });
@@ -201,8 +201,8 @@ impl Controller {
         }
     }
 
-    fn observe(&mut self, config: &Config, application: &Application) -> Observed {
-        let record = &application.record;
+    fn observe(&mut self, config: &Config, server: &Server) -> Observed {
+        let record = &server.record;
         let launch = record.launch.clone().unwrap_or_default();
         let is_launcher = launch.node_id == self.registry.node_id().0;
         let attempt = self.attempts.get_mut(&record.id);
@@ -212,7 +212,7 @@ impl Controller {
         let reported = self.service.last_driver_report(&record.id);
         Observed {
             now_ms: self.service.now_ms(),
-            is_controller: application.is_controller,
+            is_controller: server.is_controller,
             has_master: config.spark.launch.master.is_some(),
             is_launcher,
             has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
@@ -226,18 +226,18 @@ impl Controller {
     }
 
     /// Stops watching a launch that is over, and stops submitting the driver of a server that must end.
-    fn tend_process(&mut self, application: &ServerRecord, observed: &Observed) {
-        let id = &application.id;
-        let state = application.state();
-        if !decide::needs_process(application, observed) {
+    fn tend_process(&mut self, server: &ServerRecord, observed: &Observed) {
+        let id = &server.id;
+        let state = server.state();
+        if !decide::needs_process(server, observed) {
             let process = observed.process.as_ref();
             let exit = process.and_then(|process| process.exit.as_ref());
             if let Some(exit) = exit.filter(|_| state == ServerState::Starting) {
                 tracing::warn!(
-                    application = id,
-                    session_id = application.session_id,
+                    server = id,
+                    session_id = server.session_id,
                     reason = exit.reason,
-                    "a Spark application did not start"
+                    "a Spark server did not start"
                 );
             }
             self.attempts.remove(id);
@@ -252,23 +252,23 @@ impl Controller {
     async fn carry_out(
         &mut self,
         config: &Config,
-        application: &ServerRecord,
+        server: &ServerRecord,
         act: Act,
     ) -> Option<Change> {
-        let id = &application.id;
+        let id = &server.id;
         let is_gone = match act {
             Act::Launch(failures) => {
-                self.launch(config, application, failures).await;
+                self.launch(config, server, failures).await;
                 return None;
             }
             Act::Record(progress) => {
-                let mut application = application.clone();
-                let launch = application.launch.get_or_insert_default();
+                let mut server = server.clone();
+                let launch = server.launch.get_or_insert_default();
                 launch.submission = progress.submission;
                 launch.waits_for = progress.waits_for;
-                return Some(put_server(application));
+                return Some(put_server(server));
             }
-            Act::Fail(reason) => return Some(end_failed_server(application, &reason)),
+            Act::Fail(reason) => return Some(end_failed_server(server, &reason)),
             Act::FailUnreported => {
                 let own = self.service.rest_urls(self.registry.node_id().0);
                 let reason = format!(
@@ -277,18 +277,17 @@ impl Controller {
                     own.join(", "),
                     REPORT_TIMEOUT.as_secs()
                 );
-                return Some(end_failed_server(application, &reason));
+                return Some(end_failed_server(server, &reason));
             }
             Act::Replace(reason) => {
                 tracing::warn!(
-                    application = id,
-                    session_id = application.session_id,
+                    server = id,
+                    session_id = server.session_id,
                     reason,
-                    "a Spark application is lost"
+                    "a Spark server is lost"
                 );
                 let now_ms = self.service.now_ms();
-                let end =
-                    |registry: &Registry| end_lost_server(registry, application, reason, now_ms);
+                let end = |registry: &Registry| end_lost_server(registry, server, reason, now_ms);
                 return Some(self.registry.view(end));
             }
             Act::MeasureSilence => {
@@ -316,17 +315,17 @@ impl Controller {
         is_gone.then(|| Change::RemoveServer(RemoveServer { id }))
     }
 
-    /// Proposes a change of an application. Returns whether the registry has applied the change. A proposal fails if
-    /// the application has changed meanwhile or if there is no leader. The next check then decides again.
+    /// Proposes a change of a server. Returns whether the registry has applied the change. A proposal fails if
+    /// the server has changed meanwhile or if there is no leader. The next check then decides again.
     async fn propose(&self, change: Change) -> bool {
         match self.registry.propose(change).await {
             Proposed::Applied(_) => true,
             Proposed::Rejected(rejection) => {
-                tracing::debug!(?rejection, "change of an application refused");
+                tracing::debug!(?rejection, "change of a server refused");
                 false
             }
             Proposed::Unknown(reason) => {
-                tracing::debug!(reason, "no answer to a change of an application");
+                tracing::debug!(reason, "no answer to a change of a server");
                 false
             }
         }

@@ -1,4 +1,4 @@
-//! Decides what to do next for an application: all rules from its launch to its end.
+//! Decides what to do next for a server: all rules from its launch to its end.
 //!
 //! PURE: no runtime, no clock, no process. Times and observations are arguments.
 
@@ -8,9 +8,9 @@ use libra_launch::runs_on_coordinator;
 use libra_proto::registry::{Launch, ServerGroupSettings, ServerRecord, ServerState};
 use libra_service::{Defect, ErrorCode};
 
-/// An application fails when this many of its drivers have died before they could run statements.
+/// A server fails when this many of its drivers have died before they could run statements.
 const MAX_FAILURES: u32 = 10;
-/// An application is launched again if its driver has not reported to any node this long after the launch. The timeout
+/// A server is launched again if its driver has not reported to any node this long after the launch. The timeout
 /// applies only if the launching node has stopped or restarted.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// After a driver has got its resources, it must start and report within this time.
@@ -24,25 +24,25 @@ const MAX_REFUSED: Duration = Duration::from_secs(1);
 const MAX_UNREACHABLE: Duration = Duration::from_secs(60);
 /// How long a driver may take to end by itself. Then it is killed.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
-/// If an application must end before its driver's id is known, the node waits this long for the launcher to return the
+/// If a server must end before its driver's id is known, the node waits this long for the launcher to return the
 /// id. The id is needed to kill the driver.
 const SUBMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the command that kills a driver may take.
 const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a node observes of an application, besides the registry's record.
+/// What a node observes of a server, besides the registry's record.
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     pub(super) now_ms: u64,
-    /// Whether this node looks after the application.
+    /// Whether this node looks after the server.
     pub(super) is_controller: bool,
     /// Whether `spark.launch.master` is set on this node.
     pub(super) has_master: bool,
-    /// Whether this node has launched the application, possibly before the node's last restart.
+    /// Whether this node has launched the server, possibly before the node's last restart.
     pub(super) is_launcher: bool,
-    /// Whether this node has launched the application after the node's last restart.
+    /// Whether this node has launched the server after the node's last restart.
     pub(super) has_launched_since_start: bool,
-    /// Whether the node that has launched the application is up, and has not restarted since.
+    /// Whether the node that has launched the server is up, and has not restarted since.
     pub(super) is_launcher_up: bool,
     /// The launch that this node watches, if any.
     pub(super) process: Option<Process>,
@@ -94,48 +94,48 @@ pub(super) struct Exit {
     pub(super) reason: String,
 }
 
-/// The next step for an application.
+/// The next step for a server.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Act {
-    /// Launch the application, with this new value of [`Launch::failures`].
+    /// Launch the server, with this new value of [`Launch::failures`].
     Launch(u32),
     /// Start to measure [`Observed::silence`].
     MeasureSilence,
     /// Write the driver's new state to the registry.
     Record(Progress),
-    /// End the application. Its session fails with this error.
+    /// End the server. Its session fails with this error.
     Fail(String),
-    /// End the application and its session, because the driver has not reported within [`REPORT_TIMEOUT`].
+    /// End the server and its session, because the driver has not reported within [`REPORT_TIMEOUT`].
     FailUnreported,
-    /// End the application for this reason. Its session continues in a new application.
+    /// End the server for this reason. Its session continues in a new server.
     Replace(&'static str),
     /// Run warm-up statements on a server that has no session of its own.
     WarmUp,
-    /// Try once to kill the driver with this id, and remove the application from the registry in any case.
+    /// Try once to kill the driver with this id, and remove the server from the registry in any case.
     KillAndForget(String),
-    /// Make the cluster manager kill the driver with this id. Once the driver is gone, remove the application from the
+    /// Make the cluster manager kill the driver with this id. Once the driver is gone, remove the server from the
     /// registry.
     Kill(String),
-    /// Remove the application from the registry.
+    /// Remove the server from the registry.
     Forget,
 }
 
-/// Decides the next step for an application; `None` if there is nothing to do.
-pub(super) fn next_act(application: &ServerRecord, observed: &Observed) -> Option<Act> {
-    match application.state() {
-        ServerState::Starting => starting(application, observed),
-        ServerState::Ready => ready(application, observed),
-        ServerState::Ending => ending(application, observed),
+/// Decides the next step for a server; `None` if there is nothing to do.
+pub(super) fn next_act(server: &ServerRecord, observed: &Observed) -> Option<Act> {
+    match server.state() {
+        ServerState::Starting => starting(server, observed),
+        ServerState::Ready => ready(server, observed),
+        ServerState::Ending => ending(server, observed),
         ServerState::Unspecified => None,
     }
 }
 
-fn starting(application: &ServerRecord, observed: &Observed) -> Option<Act> {
-    let launch = application.launch.as_ref();
+fn starting(server: &ServerRecord, observed: &Observed) -> Option<Act> {
+    let launch = server.launch.as_ref();
     if let (Some(launch), Some(process)) = (launch, &observed.process)
         && launch.attempt == process.attempt
     {
-        return launching(application, launch, process, observed);
+        return launching(server, launch, process, observed);
     }
     if !observed.is_controller {
         return None;
@@ -147,7 +147,7 @@ fn starting(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     if !is_own && observed.is_launcher_up {
         return None;
     }
-    let is_driver_gone = match (&application.driver, observed.silence) {
+    let is_driver_gone = match (&server.driver, observed.silence) {
         (Some(_), None) => return Some(Act::MeasureSilence),
         (Some(_), Some(silence)) => silence > MAX_SILENCE,
         (None, _) => is_own || observed.time_since(launch.at_ms) > ADMISSION_TIMEOUT,
@@ -155,25 +155,25 @@ fn starting(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     if !is_driver_gone {
         return None;
     }
-    if application.is_elastic() && application.driver.is_some() {
+    if server.is_elastic() && server.driver.is_some() {
         // The driver may still run, so it must count towards the group's maximum.
         return Some(Act::Replace("its driver has stopped reporting"));
     }
     Some(start_launch(observed, launch.failures))
 }
 
-/// Decides the next step for a starting application whose launch this node watches.
+/// Decides the next step for a starting server whose launch this node watches.
 fn launching(
-    application: &ServerRecord,
+    server: &ServerRecord,
     launch: &Launch,
     process: &Process,
     observed: &Observed,
 ) -> Option<Act> {
     if let Some(exit) = &process.exit {
         let failures = launch.failures.saturating_add(1);
-        let is_refused = exit.is_refusal && application.driver.is_none();
+        let is_refused = exit.is_refusal && server.driver.is_none();
         // An elastic group counts its failed starts itself, and pauses between them.
-        if is_refused || application.is_elastic() || failures >= MAX_FAILURES {
+        if is_refused || server.is_elastic() || failures >= MAX_FAILURES {
             return Some(Act::Fail(exit.reason.clone()));
         }
         return Some(start_launch(observed, failures));
@@ -197,7 +197,7 @@ fn start_launch(observed: &Observed, failures: u32) -> Act {
     Act::Launch(failures)
 }
 
-fn ready(application: &ServerRecord, observed: &Observed) -> Option<Act> {
+fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
     let process = observed.process.as_ref();
     let has_exited = process.is_some_and(|process| process.is_driver && process.exit.is_some());
     if !observed.is_controller && !has_exited {
@@ -214,18 +214,18 @@ fn ready(application: &ServerRecord, observed: &Observed) -> Option<Act> {
         Some(_) if observed.silence > limit => {
             return Some(Act::Replace("its driver answers nothing"));
         }
-        Some(it) if it.code == ErrorCode::SparkUnusable && !application.warm => {
+        Some(it) if it.code == ErrorCode::SparkUnusable && !server.warm => {
             return Some(Act::Fail(it.problem.clone()));
         }
         _ => {}
     }
-    let is_cold = application.session_id.is_empty() && !application.warm;
+    let is_cold = server.session_id.is_empty() && !server.warm;
     is_cold.then_some(Act::WarmUp)
 }
 
-fn ending(application: &ServerRecord, observed: &Observed) -> Option<Act> {
-    let age = observed.time_since(application.since_ms);
-    let mut submission = recorded_submission(application);
+fn ending(server: &ServerRecord, observed: &Observed) -> Option<Act> {
+    let age = observed.time_since(server.since_ms);
+    let mut submission = recorded_submission(server);
     let mut is_responsible = observed.is_controller;
     if let Some(process) = &observed.process {
         if process.is_driver && process.exit.is_some() {
@@ -237,7 +237,7 @@ fn ending(application: &ServerRecord, observed: &Observed) -> Option<Act> {
             is_responsible = true;
         }
         if submission.is_empty() {
-            return (!needs_process(application, observed)).then_some(Act::Forget);
+            return (!needs_process(server, observed)).then_some(Act::Forget);
         }
     }
     if runs_on_coordinator(submission) {
@@ -252,7 +252,7 @@ fn ending(application: &ServerRecord, observed: &Observed) -> Option<Act> {
         };
     }
     // True if no driver is known. If a driver reports this late, it is not admitted and ends by itself.
-    let was_never_seen = application.driver.is_none() && submission.is_empty();
+    let was_never_seen = server.driver.is_none() && submission.is_empty();
     let is_launcher_elsewhere = !observed.is_launcher && observed.is_launcher_up;
     let is_launcher_killing = is_launcher_elsewhere && age < SUBMISSION_TIMEOUT + KILL_TIMEOUT;
     if !is_responsible || was_never_seen && is_launcher_killing {
@@ -261,35 +261,35 @@ fn ending(application: &ServerRecord, observed: &Observed) -> Option<Act> {
     if was_never_seen || observed.refused > Some(MAX_REFUSED) {
         return Some(Act::Forget);
     }
-    let must_kill = application.driver.is_none() || age > END_TIMEOUT;
+    let must_kill = server.driver.is_none() || age > END_TIMEOUT;
     must_kill.then(|| Act::Kill(submission.to_owned()))
 }
 
-/// Whether this node must go on watching its launch of an application.
-pub(super) fn needs_process(application: &ServerRecord, observed: &Observed) -> bool {
+/// Whether this node must go on watching its launch of a server.
+pub(super) fn needs_process(server: &ServerRecord, observed: &Observed) -> bool {
     let Some(process) = &observed.process else {
         return false;
     };
     let is_running = process.exit.is_none();
-    match application.state() {
+    match server.state() {
         ServerState::Starting | ServerState::Unspecified => {
-            let launch = application.launch.as_ref();
+            let launch = server.launch.as_ref();
             is_running || launch.is_none_or(|launch| launch.attempt != process.attempt)
         }
         _ if process.is_driver => is_running,
         ServerState::Ready => false,
         // Until the registry has the driver's id, only this node knows it.
         ServerState::Ending => {
-            let age = observed.time_since(application.since_ms);
+            let age = observed.time_since(server.since_ms);
             let may_print_id = is_running && age < SUBMISSION_TIMEOUT;
             let has_id = !process.progress.submission.is_empty();
-            recorded_submission(application).is_empty() && (has_id || may_print_id)
+            recorded_submission(server).is_empty() && (has_id || may_print_id)
         }
     }
 }
 
-fn recorded_submission(application: &ServerRecord) -> &str {
-    let launch = application.launch.as_ref();
+fn recorded_submission(server: &ServerRecord) -> &str {
+    let launch = server.launch.as_ref();
     launch.map_or("", |launch| launch.submission.as_str())
 }
 
@@ -317,15 +317,15 @@ mod tests {
 
     use super::*;
 
-    /// The application of a session, and what its controller observes. The node that has launched it is gone. `facts`
+    /// The server of a session, and what its controller observes. The node that has launched it is gone. `facts`
     /// lists the differences from this; `age` is the time since the launch and since the last change of state. Times
     /// are in seconds.
     fn case(state: ServerState, facts: &str) -> (ServerRecord, Observed) {
-        let mut application = ServerRecord {
+        let mut server = ServerRecord {
             session_id: "alice".to_owned(),
             ..ServerRecord::default()
         };
-        application.set_state(state);
+        server.set_state(state);
         let mut launch = Launch::default();
         let mut observed = Observed {
             is_controller: true,
@@ -347,9 +347,9 @@ mod tests {
                 "refused" => observed.refused = Some(time),
                 "unreachable" => observed.unreachable = Some(time),
                 "silent" => observed.silence = Some(time),
-                "standby" => application.session_id.clear(),
-                "warm" => application.warm = true,
-                "driver" => application.driver = Some(Driver::default()),
+                "spare" => server.session_id.clear(),
+                "warm" => server.warm = true,
+                "driver" => server.driver = Some(Driver::default()),
                 "failures" => launch.failures = value.parse().unwrap(),
                 "id" => launch.submission = value.to_owned(),
                 "process-id" => launch.submission = format!("process {value}"),
@@ -368,16 +368,16 @@ mod tests {
                 unknown => panic!("{unknown}"),
             }
         }
-        application.launch = (!facts.starts_with("new")).then_some(launch);
+        server.launch = (!facts.starts_with("new")).then_some(launch);
         observed.process = facts.starts_with("submit").then_some(process);
-        (application, observed)
+        (server, observed)
     }
 
     /// Each row: what happens, the facts for [`case`], and the next step.
     fn check(state: ServerState, rows: &[(&str, &str, Option<Act>)]) {
         for (what, facts, expected) in rows {
-            let (application, observed) = case(state, facts);
-            let act = next_act(&application, &observed);
+            let (server, observed) = case(state, facts);
+            let act = next_act(&server, &observed);
             assert_eq!(act, *expected, "{what}: {facts}");
         }
     }
@@ -403,7 +403,7 @@ mod tests {
 
     #[test]
     #[rustfmt::skip]
-    fn an_application_is_launched_until_a_driver_reports() {
+    fn a_server_is_launched_until_a_driver_reports() {
         const NO_MASTER: &str = "spark.launch.master is not set on the node that has the session";
         let rows = [
             ("the controller launches it", "new", launch(0)),
@@ -456,9 +456,9 @@ mod tests {
             ("the network is down", "unreachable=60 silent=99", None),
             ("its machine is gone", "unreachable=61 silent=61", lost),
             ("it still reports", "unreachable=99 silent=2", None),
-            ("no session has it yet", "standby", Some(Act::WarmUp)),
-            ("it is warm", "standby warm", None),
-            ("others leave it cold", "standby other-controller", None),
+            ("no session has it yet", "spare", Some(Act::WarmUp)),
+            ("it is warm", "spare warm", None),
+            ("others leave it cold", "spare other-controller", None),
         ];
         check(ServerState::Ready, &rows);
     }
@@ -512,8 +512,8 @@ mod tests {
             ("it may print the id", Ending, "submit age=59", true),
             ("it prints no id", Ending, "submit age=60", false),
         ] {
-            let (application, observed) = case(state, facts);
-            let needs = needs_process(&application, &observed);
+            let (server, observed) = case(state, facts);
+            let needs = needs_process(&server, &observed);
             assert_eq!(needs, is_needed, "{what}: {facts}");
         }
     }
@@ -521,7 +521,7 @@ mod tests {
     #[test]
     fn a_group_has_its_spare_servers_within_min_and_max() {
         let server = |facts| case(ServerState::Ready, facts).0;
-        let (taken, spare, outdated) = (server(""), server("standby warm"), server("standby"));
+        let (taken, spare, outdated) = (server(""), server("spare warm"), server("spare"));
         let group = ServerGroupSettings {
             min: 2,
             max: 3,
