@@ -113,13 +113,6 @@ where
     F: Future<Output = Result<()>> + 'static,
 {
     libra_proto::safety::from_environment()?;
-    let setup = super::seeds::number("TICK")
-        .map(Duration::from_millis)
-        .map_or(setup, |tick| Setup {
-            tick,
-            max_latency: tick,
-            ..setup
-        });
     let world = World::new(seed, dir);
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)

@@ -21,8 +21,8 @@ pub(super) const VERSION_KEY: &str = "spark.test.version";
 
 /// Long ticks and heartbeats make simulated time cheap.
 pub(crate) const SETUP: Setup = Setup {
-    tick: Duration::from_millis(20),
-    max_latency: Duration::from_millis(20),
+    tick: Duration::from_millis(100),
+    max_latency: Duration::from_millis(100),
     duration: Duration::MAX,
     launches_servers: true,
     settings: &[
