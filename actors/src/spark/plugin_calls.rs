@@ -549,8 +549,16 @@ impl Client {
 
     /// What the plug-in answers for a key. `None` if Spark has no plug-in that answers this call.
     pub(super) async fn ask_plugin(&self, key: String) -> Result<Option<String>, SparkError> {
+        self.ask_plugin_within(key, CALL_LIMIT).await
+    }
+
+    pub(super) async fn ask_plugin_within(
+        &self,
+        key: String,
+        limit: Duration,
+    ) -> Result<Option<String>, SparkError> {
         let get = GetOption { keys: vec![key] };
-        self.call_plugin(OpType::GetOption(get), CALL_LIMIT).await
+        self.call_plugin(OpType::GetOption(get), limit).await
     }
 
     async fn call_plugin(

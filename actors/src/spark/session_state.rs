@@ -19,6 +19,11 @@ pub(super) const CHANGES_KEY: &str = "libra.session/";
 pub(super) const OPEN_KEY: &str = "libra.session";
 /// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
+/// How long the plug-in may take to report changes; then the statement fails. It stores uploads and keys in this call,
+/// and a server that has just started needs seconds for its first one.
+const CHANGES_LIMIT: Duration = Duration::from_secs(60);
+/// The same for a move. The session's calls are refused meanwhile, and a failed move is tried again.
+const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
 
 /// An object of a session, as the plug-in writes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,7 +162,10 @@ impl SparkSession {
             since,
             hand_over,
         });
-        let answer = self.client().ask_plugin(format!("{CHANGES_KEY}{request}"));
+        let limit = hand_over.map_or(CHANGES_LIMIT, |_| HAND_OVER_LIMIT);
+        let answer = self
+            .client()
+            .ask_plugin_within(format!("{CHANGES_KEY}{request}"), limit);
         let answer = answer.await?.filter(|answer| !answer.is_empty());
         let answer = answer.ok_or_else(|| self.is_gone())?;
         let changes: Changes = self.client().read(&answer)?;
