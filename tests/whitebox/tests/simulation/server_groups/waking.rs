@@ -1,4 +1,4 @@
-//! A group goes from no server to its `max`, to none, and back, without faults.
+//! A group goes from no server to its `max`, to none, and back after three failed starts.
 
 use anyhow::{Result, ensure};
 use libra_proto::admin::WaitReason;
@@ -6,7 +6,7 @@ use libra_proto::types::JobId;
 use libra_service::{ErrorCode, NameQuery};
 use tokio::time::{Instant, sleep};
 
-use super::clients::Client;
+use super::clients::{Client, Outcome};
 use super::groups::{GROUPS, Groups, SECOND};
 use super::watch::watched;
 use crate::world::{NODES, World};
@@ -56,6 +56,15 @@ async fn script(groups: &Groups) -> Result<()> {
     sleep(10 * SECOND).await;
     let launches = world.cluster().lock().drivers.len();
     ensure!(launches == 2, "{launches} servers were launched");
+
+    world.cluster().lock().starts_fail = true;
+    let outcome = ann.run("SELECT 1").await?;
+    let failed = world.cluster().lock().drivers.len() - launches;
+    ensure!(
+        outcome == Outcome::NotRun && failed == 3,
+        "{outcome:?} after {failed} failed starts"
+    );
+    world.cluster().lock().starts_fail = false;
     ensure!(ann.check_state().await? == 2, "ann's state cannot be read");
     world.until_registries_equal(&NODES).await
 }
