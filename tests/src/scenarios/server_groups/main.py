@@ -130,20 +130,20 @@ def sit_down(kind, address, user):
     """Opens a session with a view and a secret. PySpark also uploads rows."""
     client = kind(address, user, TOKENS[user])
     client.run(f"CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT '{client.name}' AS name")
-    # SQL cannot read a secret setting. The plug-in encrypts this variable in the same way.
+    # The plug-in encrypts both. Spark shows no secret setting to clients, so this one has an effect that they can see.
+    client.run("SET spark.sql.columnNameOfCorruptRecord=secret")
     client.run(f"DECLARE OR REPLACE my_password STRING DEFAULT 'of-{client.name}'")
     if kind is PySpark:
-        client.spark.conf.set("my.password", client.name)
         client.spark.conf.set("spark.sql.session.localRelationCacheThreshold", 1000)
         client.spark.createDataFrame(pandas.DataFrame({"n": range(1000)})).createTempView("uploaded")
     return client
 
 
 def check_session(client):
-    found = client.run("SELECT concat_ws(' ', name, my_password, current_user(), current_timezone()) FROM mine")
+    name = "from_json(name, 'n INT, secret STRING').secret"
+    found = client.run(f"SELECT concat_ws(' ', {name}, my_password, current_user(), current_timezone()) FROM mine")
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):
-        expect(client.spark.conf.get("my.password") == client.name, f"{client.name} has another secret setting")
         expect(client.run("SELECT sum(n) FROM uploaded") == "499500", f"{client.name} has other uploaded rows")
 
 

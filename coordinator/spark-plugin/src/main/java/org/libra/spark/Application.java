@@ -123,13 +123,10 @@ public final class Application {
     try {
       SparkVersion.checkCompatible();
       if (Boolean.getBoolean("spark.libra.sharedServer")) {
-        // As a setting, the token would be copied into the session of each user.
-        JdkInternals.setEnvironmentVariable("SPARK_CONNECT_AUTHENTICATE_TOKEN", token);
         // Spark's own Connect server keeps the uploads of sessions apart in this way.
         System.setProperty("spark.sql.artifact.isolation.enabled", "true");
         System.setProperty("spark.sql.artifact.isolation.alwaysApplyClassloader", "true");
       } else {
-        System.setProperty("spark.connect.authenticate.token", token);
         CoreScheduler.disableReserves();
       }
       String python = System.getProperty("spark.pyspark.python");
@@ -140,6 +137,8 @@ public final class Application {
       }
       SparkSession session = SparkSession.builder().getOrCreate();
       SparkContext context = session.sparkContext();
+      // Statements can read the environment and the system properties, so the token is in neither.
+      context.conf().set("spark.connect.authenticate.token", token);
       SparkConnectService.start(context);
       Report ready =
           Report.ready(
