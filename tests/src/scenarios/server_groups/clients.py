@@ -88,6 +88,8 @@ class PySpark(Client):
 class Jdbc(Client):
     """Spark's own JDBC driver."""
 
+    shells = []
+
     def connect(self):
         jars = pathlib.Path(pyspark.__file__).with_name("jars")
         program = pathlib.Path(__file__).resolve().parents[3] / "tests/real/lost_server/JdbcShell.java"
@@ -96,6 +98,7 @@ class Jdbc(Client):
         path = ":".join(map(str, [*jars.glob("connect-repl/spark-connect-client-*.jar"), jars / "*"]))
         command = ["java", *options, "-cp", path, program, f"jdbc:{remote(self.address, self.token)}"]
         self.shell = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.shells.append(self.shell)
 
     def run(self, sql):
         print(sql, file=self.shell.stdin, flush=True)

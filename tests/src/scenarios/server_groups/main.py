@@ -383,6 +383,9 @@ def main():
     except Exception:
         expect(False, traceback.format_exc())
     report(count=["rows inserted once", sum(marks.values())])
+    # After an error, the driver would try to close its session for many minutes.
+    for shell in Jdbc.shells:
+        shell.kill()
     # Threads of the clients would keep this process alive.
     os._exit(bool(broken))
 
