@@ -64,9 +64,11 @@ pub(crate) async fn register(
     commit_settings(registry, config).await?;
     seed_endpoints(registry, config).await?;
     seed_server_groups(registry, config).await?;
-    let seed = command::Kind::SeedPools(SeedPools {
-        pools: config.pools.clone(),
-    });
+    // During an upgrade, the last node adds the pools of new server groups.
+    let mut pools = config.pools.clone();
+    registry
+        .view(|it| pools.retain(|pool| it.server_group_names().any(|name| name == pool.group())));
+    let seed = command::Kind::SeedPools(SeedPools { pools });
     propose(registry, "seeding the pools", seed).await?;
     warn_of_different_pools(registry, config);
     warn_of_min_shares(registry);

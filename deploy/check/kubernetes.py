@@ -182,7 +182,7 @@ def kill_processes(*words):
             arguments = (process / "cmdline").read_text().split("\0")
         except OSError:
             continue
-        if arguments[0] == "java" and all(word in arguments for word in words):
+        if pathlib.Path(arguments[0]).name == "java" and all(word in arguments for word in words):
             found.append(int(process.name))
     expect(found, f"no process with {words}")
     for process in found:
@@ -282,12 +282,13 @@ def until_only_libra_runs():
 
 
 def servers_come_and_go_with_the_load():
-    """The steps of `libra-chaos server-groups`. They change the session mode, so this case is the last."""
-    for setting in (("session.mode", "SHARED"), ("session.default", "per-user"), ("rights", "off")):
-        run(LIBRA, "admin", "settings", "set", *setting)
+    """The steps of `libra-chaos server-groups`, in an elastic group beside the exclusive `default`."""
+    run(LIBRA, "admin", "settings", "set", "rights", "off", "session.max-sessions", "50")
     tokens = {user: (FOLDER / f"{user}.token").read_text() for user in ("alice", "bob")}
     variables = {
         "TOKENS": json.dumps({"admin": os.environ["LIBRA_TOKEN"], **tokens}),
+        # The name of the node does not resolve, and the JDBC driver would look it up.
+        "SPARK_LOCAL_IP": "127.0.0.1",
         "PYTHONPATH": str(pathlib.Path(os.environ["SPARK_HOME"]).parent),
     }
     url = os.environ["LIBRA_URL"]

@@ -331,7 +331,7 @@ fn open_failed(me: &Me, state: &mut State, spark_session_id: &str, error: SparkE
         }
         // An operator can mend a shared server, and its sessions wait for that. An application stays as it was launched.
         _ if error.unfit_plugin().is_some()
-            && ours(me, state).is_some_and(|view| view.launched_with.is_some()) =>
+            && ours(me, state).is_some_and(|view| !view.session.application_id.is_empty()) =>
         {
             fail(me, state, *error.error);
         }

@@ -40,7 +40,7 @@ const MAX_NODES: u8 = 9;
 /// The beginning of the configuration keys of server groups.
 pub(crate) const SERVER_GROUPS: &str = "spark.server-groups";
 /// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
-const ELASTIC_GROUP: [&str; 9] = [
+const ELASTIC_GROUP: [&str; 10] = [
     "min=0",
     "max=3",
     "spare=0",
@@ -51,6 +51,7 @@ const ELASTIC_GROUP: [&str; 9] = [
     "config.spark.executor.instances=1",
     "config.spark.executor.cores=3",
     "config.spark.cores.max=3",
+    "config.spark.default.parallelism=2",
 ];
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -149,7 +149,7 @@ impl Rule<'_> {
         decisions
     }
 
-    /// A pinned server can drain for ever, and keep the place of a new one. If none can start, it takes sessions again,
+    /// A pinned server can drain for ever, so that no new one can start. Then it takes sessions again,
     /// even if it is outdated.
     fn take_back_pinned(&self, needed: u32) -> Option<Decision> {
         if self.group.count(|it| it.is_active() && !it.lacks_room) >= needed {

@@ -22,6 +22,9 @@ const MAX_SILENCE: Duration = Duration::from_secs(30);
 const MAX_REFUSED: Duration = Duration::from_secs(1);
 /// A driver's machine counts as gone when it has not answered for this long.
 const MAX_UNREACHABLE: Duration = Duration::from_secs(60);
+/// An elastic server is killed if it is down for this long, even if its driver reports. Its sessions cannot leave it
+/// in any other way.
+const MAX_DOWN: Duration = Duration::from_secs(120);
 /// How long a driver may take to end by itself. Then it is killed.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
 /// If a server must end before its driver's id is known, the node waits this long for the launcher to return the
@@ -54,6 +57,8 @@ pub(super) struct Observed {
     pub(super) silence: Option<Duration>,
     /// Why an elastic server runs nothing although its port is open.
     pub(super) defect: Option<Defect>,
+    /// For how long it has had such a defect, or has been unreachable; `None` = it works.
+    pub(super) down: Option<Duration>,
 }
 
 impl Observed {
@@ -209,6 +214,11 @@ fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
     let limit = Some(MAX_UNREACHABLE);
     if observed.unreachable > limit && observed.silence > limit {
         return Some(Act::Replace("the machine of its driver cannot be reached"));
+    }
+    if server.is_elastic() && observed.down > Some(MAX_DOWN) {
+        return Some(Act::Replace(
+            "its driver lives, but has run nothing for minutes",
+        ));
     }
     match &observed.defect {
         Some(_) if observed.silence > limit => {
@@ -404,7 +414,7 @@ mod tests {
     #[test]
     #[rustfmt::skip]
     fn a_server_is_launched_until_a_driver_reports() {
-        const NO_MASTER: &str = "spark.launch.master is not set on the node that has the session";
+        const NO_MASTER: &str = "spark.launch.master is not set on the node that launches it";
         let rows = [
             ("the controller launches it", "new", launch(0)),
             ("other nodes do not", "new other-controller", None),
@@ -541,7 +551,20 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_server_is_lost_only_if_its_driver_does_not_report_either() {
+    fn a_shared_server_that_hangs_does_not_keep_its_sessions_for_ever() {
+        let (mut server, mut observed) = case(ServerState::Ready, "spare warm");
+        server.set_kind(libra_proto::registry::ServerKind::Elastic);
+        observed.down = Some(MAX_DOWN);
+        assert_eq!(next_act(&server, &observed), None);
+        observed.down = Some(MAX_DOWN * 2);
+        assert!(matches!(
+            next_act(&server, &observed),
+            Some(Act::Replace(_))
+        ));
+    }
+
+    #[test]
+    fn a_silent_server_is_lost_at_once_if_its_driver_does_not_report_either() {
         let (server, mut observed) = case(ServerState::Ready, "");
         observed.defect = Some(Defect::stopped("it answers nothing"));
         observed.silence = Some(Duration::from_secs(2));

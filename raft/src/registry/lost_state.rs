@@ -4,13 +4,13 @@
 //! about the loss: it refuses the user's next statement, once.
 
 use libra_proto::registry::{LostState, SessionRecord, StatementError};
-use libra_proto::types::ErrorClass;
+use libra_proto::types::{ErrorClass, SERVER_GROUPS_LEVEL};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of users in a session record. Beyond this, the earliest users are forgotten.
 const MAX_USERS: usize = 10_000;
 
-fn hash_of(user: &str) -> u64 {
+pub(super) fn hash_of(user: &str) -> u64 {
     xxh3_64(user.as_bytes())
 }
 
@@ -40,9 +40,25 @@ pub(super) fn record_statement(session: &mut SessionRecord, user: &str, changes_
 /// Records that the session has lost its Spark session, and the reason. Does nothing if the Spark session was never
 /// opened, because then it had no state.
 pub(super) fn record_loss(session: &mut SessionRecord, reason: &str, now: u64) {
-    if session.incarnation.is_none() {
-        return;
+    if session.incarnation.is_some() {
+        lose_all(session, reason, now);
     }
+}
+
+/// Records that the session begins anew. So it also loses the state that only the registry has, because it is parked or
+/// between two servers. `level` is the registry's feature level.
+pub(super) fn record_new_beginning(
+    session: &mut SessionRecord,
+    reason: &str,
+    now: u64,
+    level: u32,
+) {
+    if session.incarnation.is_some() || session.keeps_state && level >= SERVER_GROUPS_LEVEL {
+        lose_all(session, reason, now);
+    }
+}
+
+fn lose_all(session: &mut SessionRecord, reason: &str, now: u64) {
     let users = std::mem::take(&mut session.users);
     if std::mem::take(&mut session.has_state) {
         add_loss(session, users, reason, now);

@@ -357,7 +357,7 @@ impl Revival<'_> {
         let next = Uuid::new_v5(&seed, session.session_id.as_bytes()).to_string();
         let now = self.plan.now;
         session.set_state(SessionState::Starting);
-        lost_state::record_loss(session, RESTORE_REASON, now);
+        lost_state::record_new_beginning(session, RESTORE_REASON, now, self.present.feature_level);
         session.incarnation = None;
         session.untold_reset_ms = now;
         session.last_activity_ms = now;

@@ -16,8 +16,6 @@ use super::state::Registry;
 
 /// A server is replaced if it has kept the slot of an ended statement for this long.
 const MAX_KEPT_SLOT_MS: u64 = 300_000;
-/// The reason for each change that an operator has asked for.
-pub(super) const BY_OPERATOR: &str = "an administrator has asked for it";
 
 /// The slots that a session holds and waits for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -113,12 +111,6 @@ impl Registry {
     /// Whether the sessions of a shared server must leave: it is drained, or elastic servers have replaced the fixed ones.
     pub fn is_being_emptied(&self, server: &ServerRecord) -> bool {
         server.draining || server.is_fixed() && self.is_elastic(DEFAULT_GROUP)
-    }
-
-    /// Whether an operator has drained the launched server. The load does not take it back.
-    pub fn is_retired(&self, id: &str) -> bool {
-        self.server(id)
-            .is_some_and(|it| it.draining && it.reason == BY_OPERATOR)
     }
 
     /// Whether a session, a statement, an unread result or a lock still needs the server. Kept slots do not.

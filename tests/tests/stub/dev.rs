@@ -281,3 +281,40 @@ async fn long_real_three_nodes_and_a_spark_of_its_own_end_together() -> Result<(
     })
     .await
 }
+
+#[tokio::test]
+async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_tables() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
+    let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);
+    let api = Api::new(&format!("http://127.0.0.1:{port}"))?;
+    let elastic = [
+        "--elastic",
+        "--set",
+        "spark.server-groups.default.idle-minutes=0.1",
+    ];
+    for (name, own) in [
+        ("elastic", &elastic[..]),
+        ("plain", &["--spark-port", &spark]),
+    ] {
+        let arguments = [&["--port", &port, "--set", &grpc], own].concat();
+        let mut dev = start_dev_with_cache(&folder, name, &arguments, None)?;
+        dev.ready_within(Duration::from_secs(300)).await?;
+        let count = Submit::sql("SELECT count(*) FROM mydata");
+        let ended = api.run("default", &count, TIME_LIMIT * 4).await?;
+        ensure!(
+            ended.state == State::Succeeded && ended.rows()[0][0] == 1000,
+            "{ended:?}"
+        );
+        until("only a fixed server to be left", TIME_LIMIT * 2, || async {
+            let group =
+                reqwest::get(format!("{}/api/v1/server-groups/default", api.base())).await?;
+            let group: serde_json::Value = group.json().await?;
+            Ok(group["servers"].as_array().map(Vec::len) == Some(usize::from(name == "plain")))
+        })
+        .await?;
+        dev.process.signal(Signal::INT)?;
+        ensure!(dev.process.ended(EXIT_TIMEOUT).await?.success());
+    }
+    Ok(())
+}

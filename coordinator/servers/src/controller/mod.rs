@@ -105,6 +105,7 @@ struct Contact {
     since: Option<Instant>,
     refused_since: Option<Instant>,
     unreachable_since: Option<Instant>,
+    down_since: Option<Instant>,
 }
 
 struct Server {
@@ -194,6 +195,8 @@ impl Controller {
         for (id, state) in join_all(probes).await {
             let contact = self.contacts.entry(id.clone()).or_default();
             contact.since.get_or_insert_with(Instant::now);
+            let is_down = self.service.options().endpoints.is_up(id) == Some(false);
+            contact.down_since = is_down.then(|| contact.down_since.unwrap_or(now));
             let (refused, unreachable) = (contact.refused_since, contact.unreachable_since);
             contact.refused_since = (state == PortState::Refused).then(|| refused.unwrap_or(now));
             contact.unreachable_since =
@@ -218,6 +221,7 @@ impl Controller {
             has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
             is_launcher_up: self.registry.is_up(launch.node_id, &launch.boot_id),
             process,
+            down: elapsed(contact.and_then(|contact| contact.down_since)),
             defect: self.service.options().endpoints.defect(&record.id),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
@@ -295,10 +299,7 @@ impl Controller {
                 contact.since = Some(Instant::now());
                 return None;
             }
-            Act::WarmUp => {
-                self.warm_up(id);
-                return None;
-            }
+            Act::WarmUp => return self.warm_up(server),
             Act::KillAndForget(submission) => {
                 self.launcher.kill(id, &submission).await;
                 true

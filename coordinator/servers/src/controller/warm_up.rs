@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
-use libra_proto::registry::ServerRecord;
+use libra_proto::registry::{ServerRecord, command};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, RaftRegistry, end_failed_server, put_server};
 use tokio::time::sleep;
@@ -28,8 +28,17 @@ pub(super) fn is_wanted(registry: &Registry, id: &str) -> bool {
 }
 
 impl Controller {
-    /// Does nothing if the warm-up has already begun.
-    pub(super) fn warm_up(&mut self, id: &str) {
+    /// Begins the warm-up, unless it runs. Returns the change that marks the server as warm if it needs none.
+    pub(super) fn warm_up(&mut self, server: &ServerRecord) -> Option<command::Kind> {
+        let id = server.id.as_str();
+        let has_executor = server.driver.as_ref().is_some_and(|it| it.executors > 0);
+        if has_executor && self.registry.view(|it| it.slots_taken(id) > 0) {
+            // Users already work on it. The warm-up could wait for their cores, and the group would not grow meanwhile.
+            return Some(put_server(ServerRecord {
+                warm: true,
+                ..server.clone()
+            }));
+        }
         if !self.warming.contains_key(id) && self.registry.view(|it| is_wanted(it, id)) {
             let task = run(
                 self.service.clone(),
@@ -40,6 +49,7 @@ impl Controller {
             self.warming
                 .insert(id.to_owned(), AbortOnDropHandle::new(tokio::spawn(task)));
         }
+        None
     }
 }
 

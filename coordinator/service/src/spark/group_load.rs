@@ -143,7 +143,7 @@ impl Reader<'_> {
             },
             age_ms: self.since(record.since_ms),
             is_draining: record.draining,
-            is_retired: registry.is_retired(id),
+            is_retired: record.is_retired,
             is_outdated: !record.outdated_reason.is_empty(),
             replaces: self.index_of(&record.replaces),
             lacks_room: GroupLoad::lacks_room(record, self.now_ms),

@@ -9,6 +9,7 @@ use libra_proto::events::{FeatureLevelRaised, event};
 use libra_proto::registry::PoolRecord;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Command, RaiseFeatureLevel, RejectionCode};
+use libra_proto::types::SERVER_GROUPS_LEVEL;
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::over_limit;
@@ -45,6 +46,9 @@ impl Step<'_> {
         }
         self.registry.records.feature_level = level;
         self.begin_locks();
+        if present < SERVER_GROUPS_LEVEL && level >= SERVER_GROUPS_LEVEL {
+            self.assume_all_pools_used();
+        }
         self.settings_changed();
         self.emit(event::Kind::FeatureLevelRaised(FeatureLevelRaised {
             level,

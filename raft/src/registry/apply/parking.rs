@@ -8,7 +8,7 @@ use libra_proto::types::{
     SERVER_GROUPS_LEVEL, UPLOAD_OBJECT, group_name, parked_endpoint, session_of_endpoint,
     stored_group,
 };
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::session_state::reset_of;
 use super::sessions::refuse_ended;
@@ -209,6 +209,28 @@ impl Step<'_> {
         });
     }
 
+    /// Before server groups, sessions did not record their pools. So each of their users may have used each pool.
+    pub(super) fn assume_all_pools_used(&mut self) {
+        let pools: Vec<String> = self.registry.pools().map(|it| it.name.clone()).collect();
+        for id in self
+            .registry
+            .records
+            .sessions
+            .keys()
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            self.registry.amend_session(&id, |session| {
+                let used = session
+                    .users
+                    .iter()
+                    .rev()
+                    .flat_map(|user| pools.iter().map(|pool| hash_of_use(*user, pool)));
+                session.used_pools = used.take(MAX_USED_POOLS).collect();
+            });
+        }
+    }
+
     /// A server deletes the uploads of the sessions that end on it. Those of a parked session wait for the next server.
     pub(super) fn release_uploads(&mut self, id: &str) {
         let records = &mut self.registry.records;
@@ -249,5 +271,9 @@ impl Step<'_> {
 }
 
 fn pool_use(command: &Submit) -> u64 {
-    xxh3_64_with_seed(command.pool.as_bytes(), xxh3_64(command.user.as_bytes()))
+    hash_of_use(lost_state::hash_of(&command.user), &command.pool)
+}
+
+fn hash_of_use(user_hash: u64, pool: &str) -> u64 {
+    xxh3_64_with_seed(pool.as_bytes(), user_hash)
 }

@@ -21,11 +21,11 @@ use super::servers::stale;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::{over_limit, reject};
 use crate::registry::records::is_streaming;
-use crate::registry::servers::BY_OPERATOR;
 
 const MAX_CHANGES: usize = 100;
 const SAMPLES_KEPT_FOR_MS: u64 = 86_400_000;
 const MINUTE_MS: u64 = 60_000;
+const BY_OPERATOR: &str = "an administrator has asked for it";
 
 impl Step<'_> {
     pub(super) fn put_server_group(&mut self, command: &PutServerGroup) -> Outcome {
@@ -136,7 +136,9 @@ impl Step<'_> {
         } else {
             (ServerAction::Undrained, "")
         };
-        self.update_server(id, |it| outdated.clone_into(&mut it.outdated_reason));
+        self.update_server(id, |it| {
+            (it.is_retired, it.outdated_reason) = (drains, outdated.to_owned())
+        });
         self.change_server(id, action, BY_OPERATOR);
     }
 
@@ -166,7 +168,9 @@ impl Step<'_> {
                 return Err(malformed("action"));
             }
             _ if server.is_none() => return Err(stale(id)),
-            ServerAction::Drained | ServerAction::Undrained if self.registry.is_retired(id) => {
+            ServerAction::Drained | ServerAction::Undrained
+                if server.is_some_and(|it| it.is_retired) =>
+            {
                 return Err(stale(id));
             }
             ServerAction::Ended | ServerAction::Failed | ServerAction::Abandoned
@@ -261,6 +265,10 @@ impl Step<'_> {
             return;
         };
         let group = server.group().to_owned();
+        let launched_at_ms = server
+            .launch
+            .as_ref()
+            .map_or(server.since_ms, |it| it.at_ms);
         let has_failed =
             action != ServerAction::Ended && !server.warm && server.outdated_reason.is_empty();
         let sessions = self
@@ -285,19 +293,29 @@ impl Step<'_> {
         }
         self.drop_cleanups_at(id);
         if has_failed {
-            self.note_failed_start(&group, reason, action == ServerAction::Abandoned);
+            self.note_failed_start(
+                &group,
+                launched_at_ms,
+                reason,
+                action == ServerAction::Abandoned,
+            );
         }
     }
 
-    fn note_failed_start(&mut self, name: &str, reason: &str, lacked_room: bool) {
+    fn note_failed_start(
+        &mut self,
+        name: &str,
+        launched_at_ms: u64,
+        reason: &str,
+        lacked_room: bool,
+    ) {
         let Some(group) = self.registry.records.server_groups.get_mut(name) else {
             return;
         };
-        let count = group
-            .failed_starts
-            .as_ref()
-            .map_or(0, |it| it.count)
-            .saturating_add(1);
+        // Servers that were launched together count as one attempt.
+        let count = group.failed_starts.as_ref().map_or(1, |it| {
+            it.count.saturating_add((launched_at_ms >= it.at_ms).into())
+        });
         group.failed_starts = Some(FailedStarts {
             count,
             at_ms: self.now,
@@ -316,10 +334,9 @@ impl Step<'_> {
             "{count} servers of the server group {name} have failed to start. The last one: {reason}"
         );
         let parked = parked_endpoint(name);
-        let waiting = self
-            .registry
-            .active_statements()
-            .filter(|it| it.endpoint == parked);
+        let waiting = self.registry.active_statements().filter(|it| {
+            it.endpoint == parked && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
+        });
         for job in waiting.map(|it| JobId(it.job)).collect::<Vec<_>>() {
             self.end(
                 job,

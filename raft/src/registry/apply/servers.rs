@@ -112,8 +112,13 @@ impl Step<'_> {
         if is_new {
             self.check_max_servers(next.group(), 0)?;
         }
-        let has_warmed =
-            next.warm && known.is_some_and(|it| !it.warm && it.outdated_reason.is_empty());
+        // The server of a session gets no warm-up.
+        let works = next.warm
+            || next.state() == ServerState::Ready
+                && !next.session_id.is_empty()
+                && known.is_some_and(|it| it.state != next.state);
+        let has_started =
+            works && known.is_some_and(|it| !it.warm && it.outdated_reason.is_empty());
         let has_state = known.is_some_and(|known| known.state == next.state);
         let since_ms = known.map_or(0, |known| known.since_ms);
         let next = ServerRecord {
@@ -127,7 +132,8 @@ impl Step<'_> {
                 self.session_changed(&guest);
             }
         }
-        if has_warmed && let Some(group) = self.registry.records.server_groups.get_mut(next.group())
+        if has_started
+            && let Some(group) = self.registry.records.server_groups.get_mut(next.group())
         {
             group.failed_starts = None;
         }

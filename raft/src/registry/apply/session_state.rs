@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use libra_proto::events::{SessionWasReset, event};
 use libra_proto::registry::{
     NoteSessionState, RejectionCode, ResetSession, SessionRecord, SessionState, SessionStateChange,
-    SessionStateRecord, StatementRecord,
+    SessionStateRecord, StatementRecord, StatementSource,
 };
 use libra_proto::types::{ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
@@ -256,7 +256,19 @@ impl Step<'_> {
             .session(id)
             .ok()
             .filter(|_| self.registry.has_server_groups());
-        let Some(session) = session.filter(|it| it.keeps_state && it.state().is_live()) else {
+        // The new epoch would lose the rows that go straight to a client on another server.
+        let may_stream = self.registry.running_statements().any(|it| {
+            it.session_id == id
+                && !it.waits_again
+                && !is_lost(it)
+                && matches!(
+                    it.source(),
+                    StatementSource::Flight | StatementSource::Thrift
+                )
+        });
+        let Some(session) =
+            session.filter(|it| it.keeps_state && it.state().is_live() && !may_stream)
+        else {
             return self.end_left_behind(id, reason, is_lost);
         };
         let (endpoint, last_change) = (session.endpoint.clone(), self.last_state_change(id));

@@ -218,7 +218,7 @@ impl Step<'_> {
             .settings
             .map_or(Mode::Unspecified, |s| s.mode());
         let id = &command.session_id;
-        let now = self.now;
+        let (now, level) = (self.now, self.registry.feature_level());
         if self.is_for_client(command) {
             self.make_room_for_client(command);
         }
@@ -227,7 +227,7 @@ impl Step<'_> {
         if let Some(session) = self.registry.records.sessions.get(id) {
             let epoch = session.epoch.saturating_add(1);
             self.set_session_state(id, SessionState::Starting, |session| {
-                begin(session, command, mode, now);
+                begin(session, command, mode, now, level);
                 session.client = client;
                 session.owner_node = owner;
                 session.epoch = epoch;
@@ -242,7 +242,7 @@ impl Step<'_> {
                 client,
                 ..SessionRecord::default()
             };
-            begin(&mut session, command, mode, now);
+            begin(&mut session, command, mode, now, level);
             self.registry.insert_session(session);
             self.session_changed(id);
         }
@@ -497,11 +497,11 @@ pub(super) fn refuse_ended(session: &SessionRecord) -> Rejection {
     reject(code, session.session_id.as_str())
 }
 
-fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: u64) {
+fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: u64, level: u32) {
     let error = session.error.as_ref();
     let end = error.map_or(&session.close_reason, |error| &error.message);
     let reason = format!("session `{}` had ended: {end}", session.session_id);
-    lost_state::record_loss(session, &reason, now);
+    lost_state::record_new_beginning(session, &reason, now, level);
     session.keeps_state = false;
     session.untold_move_ms = 0;
     session.server_group.clone_from(&command.server_group);

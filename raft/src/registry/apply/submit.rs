@@ -70,7 +70,8 @@ impl Step<'_> {
             }
             return self.accept(command, StatementState::Failed);
         }
-        let changes_group = self.check_group_of_pool(command, create.as_ref().map(|it| &it.0))?;
+        let changes_group = redirected.is_none()
+            && self.check_group_of_pool(command, create.as_ref().map(|it| &it.0))?;
         self.check_active(command)?;
         if self.starts_stream(command) {
             self.check_streaming_queries(command)?;

@@ -5,6 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::{FEATURE_LEVEL, UPLOAD_OBJECT};
 
 use super::bench::*;
+use crate::registry::revive::{Plan, revive};
 
 const PARKED: &str = "group/bi";
 
@@ -33,7 +34,10 @@ fn put_pool(name: &str, max_running: u32, group: &str) -> Kind {
 
 /// Two nodes, and the group `bi` of the pool `reports`: at most two servers with two slots each.
 fn bench_in(mode: Mode) -> Bench {
-    let mut bench = Bench::new(mode, 8);
+    upgraded(Bench::new(mode, 8))
+}
+
+fn upgraded(mut bench: Bench) -> Bench {
     for node_id in [1, 2] {
         let node = NodeRecord {
             node_id,
@@ -562,5 +566,108 @@ fn the_history_of_a_group_stays_small() {
     assert_eq!(
         [group.samples[24].need, group.samples[25].need],
         [6, 299 % 7]
+    );
+}
+
+#[test]
+fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    bench.done(Kind::Submit(Submit {
+        changes_session: true,
+        ..submit_to("a", "reports", "use")
+    }));
+    bench.done(ends(1, StatementState::Succeeded));
+    bench.hand_over("a", PARKED, &[]);
+    let plan = Plan {
+        now: bench.now,
+        endpoints: &[],
+        unreachable: &[],
+        seed: &[7; 16],
+    };
+    let fresh = bench_in(Mode::Isolated).registry.records;
+    let (restored, _) = revive(&fresh, bench.registry.records.clone(), &plan).unwrap();
+    assert!(restored.sessions["a"].is_parked() && restored.sessions["a"].lost_state.is_some());
+    bench.done(close("a"));
+    let create_if_missing = Some(Box::new(in_bi("a", PARKED)));
+    bench.done(Kind::Submit(Submit {
+        create_if_missing,
+        ..submit_to("a", "reports", "insert")
+    }));
+    assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET");
+}
+
+#[test]
+fn state_from_before_the_upgrade_is_not_lost_in_silence_when_a_pool_changes_its_group() {
+    let mut bench = Bench::new(Mode::Shared, 8);
+    bench.open("default", "spark");
+    bench.done(Kind::Submit(Submit {
+        changes_session: true,
+        ..submit_to("default", "narrow", "use")
+    }));
+    let mut bench = upgraded(bench);
+    bench.done(put_pool("narrow", 0, "bi"));
+    bench.done(Kind::CreateSession(in_bi("default.bi", PARKED)));
+    bench.done(Kind::Submit(submit_to("default.bi", "narrow", "insert")));
+    assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET");
+}
+
+#[test]
+fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
+    let mut bench = bench();
+    let client = Some(Box::new(ClientSession {
+        pool: "reports".to_owned(),
+        ..ClientSession::default()
+    }));
+    bench.done(Kind::CreateSession(CreateSession {
+        client,
+        ..in_bi("a", PARKED)
+    }));
+    bench.done(Kind::DeletePool(DeletePool {
+        name: "reports".to_owned(),
+    }));
+    let job = bench.report("a", true);
+    assert_eq!(bench.statement(job).endpoint, PARKED);
+}
+
+#[test]
+fn servers_that_fail_together_are_one_failed_start() {
+    let mut bench = bench();
+    bench.done(launch());
+    bench.done(launch());
+    bench.now += 1_000;
+    bench.done(lose("bi-1"));
+    bench.done(lose("bi-2"));
+    assert_eq!(
+        bench
+            .registry
+            .server_group("bi")
+            .unwrap()
+            .failed_starts
+            .as_ref()
+            .unwrap()
+            .count,
+        1
+    );
+}
+
+#[test]
+fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.done(scale(ServerAction::Drained, "bi-1"));
+    bench.done(scale(ServerAction::Undrained, "bi-1"));
+    bench.done(Kind::PutEndpoint(PutEndpoint {
+        endpoint: Some(EndpointRecord {
+            name: "bi-1".to_owned(),
+            draining: true,
+            ..EndpointRecord::default()
+        }),
+        changed: vec![EndpointField::Draining.into()],
+    }));
+    assert_eq!(
+        bench.code(scale(ServerAction::Undrained, "bi-1")),
+        RejectionCode::StaleServer
     );
 }

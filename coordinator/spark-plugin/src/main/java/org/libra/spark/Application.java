@@ -137,7 +137,7 @@ public final class Application {
       }
       SparkSession session = SparkSession.builder().getOrCreate();
       SparkContext context = session.sparkContext();
-      // Statements can read the environment and the system properties, so the token is in neither.
+      // Spark hides its secret settings from users, so the token is kept only there.
       context.conf().set("spark.connect.authenticate.token", token);
       SparkConnectService.start(context);
       Report ready =
