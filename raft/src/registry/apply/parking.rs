@@ -193,6 +193,9 @@ impl Step<'_> {
         let (earlier, had_state) = earlier.unwrap_or_default();
         self.registry
             .amend_session(&earlier, |it| it.used_pools.retain(|it| *it != used));
+        if !earlier.is_empty() {
+            self.session_changed(&earlier);
+        }
         let now = self.now;
         self.registry.amend_session(id, |session| {
             if session.used_pools.len() >= MAX_USED_POOLS {
@@ -228,6 +231,7 @@ impl Step<'_> {
                     .flat_map(|user| pools.iter().map(|pool| hash_of_use(*user, pool)));
                 session.used_pools = used.take(MAX_USED_POOLS).collect();
             });
+            self.session_changed(&id);
         }
     }
 
