@@ -38,7 +38,7 @@ Options:
 const MAX_NODES: u8 = 9;
 
 /// The beginning of the configuration keys of server groups.
-pub(crate) const SERVER_GROUPS: &str = "spark.server-groups";
+const SERVER_GROUPS: &str = "spark.server-groups";
 /// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
 const ELASTIC_GROUP: [&str; 10] = [
     "min=0",

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
-use crate::options::{Options, SERVER_GROUPS};
+use crate::options::Options;
 use crate::say;
 
 /// Setting of Libra's plug-in for Spark. The value `true` promises that all programs that write tables use the
@@ -50,12 +50,15 @@ impl Settings {
     pub(crate) fn read(libra: &Path, options: &Options) -> Result<Self> {
         let mut command = Command::new(libra);
         command.args(["serve", "--check", "--print-dev-settings"]);
-        // Server groups need a cluster and a catalog, which do not exist yet. The coordinators check them later.
-        let mut options = options.clone();
-        options
-            .set
-            .retain(|it| !it.to_string_lossy().starts_with(SERVER_GROUPS));
-        add_configuration(&mut command, &options);
+        if options.elastic || options.isolated {
+            // Server groups need a cluster and a catalog, which do not exist yet.
+            command.args(["--set", "spark.launch.master=local[1]"]);
+            command.args([
+                "--set",
+                "spark.launch.config.spark.sql.catalogImplementation=hive",
+            ]);
+        }
+        add_configuration(&mut command, options);
         let output = command
             .stdin(Stdio::null())
             .output()

@@ -28,6 +28,7 @@ mod repair;
 mod rights;
 mod scaling;
 mod session_moves;
+mod session_state;
 mod usage;
 
 use std::time::Duration;

@@ -16,11 +16,10 @@ use libra_actors::spark::{
     supports_operation_status,
 };
 use libra_proto::registry::{
-    Incarnation, NoteSessionState, ResetSession, SessionRecord, SessionState, SessionStateChange,
-    StatementRecord, command,
+    Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{CACHE_OBJECT, JobId, parked_endpoint};
+use libra_proto::types::{JobId, parked_endpoint};
 use libra_raft::registry::Registry;
 use libra_service::{BackgroundService, Endpoints, RaftRegistry, exit_on_panic, reasons_to_stay};
 use libra_storage::live::LiveStatuses;
@@ -28,14 +27,14 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
+use super::session_state::{record_change, watch_caches};
+
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How often Spark is asked whether a session still has cached data.
-const CACHE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a server must refuse connections before its sessions continue elsewhere.
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
-/// Maximum number of this node's sessions that leave working servers at the same time.
+/// Maximum number of this node's sessions that leave one working server at the same time.
 const MAX_MOVES: usize = 8;
 /// The warm-up of a shared server is short, because users may already work there.
 const WARM_UP_ROUNDS: usize = 3;
@@ -71,53 +70,17 @@ pub(crate) async fn run(
     }
 }
 
-/// Records the end of the caches of this node's sessions. A cache can end without a statement of its session: another
-/// user clears it, or it stays behind in a move. Never returns.
-async fn watch_caches(registry: RaftRegistry, endpoints: Endpoints, options: ClientOptions) {
-    let mut clock = libra_actors::every(CACHE_INTERVAL);
-    loop {
-        clock.tick().await;
-        let mut sessions = registry.owned_sessions();
-        registry.view(|it| {
-            sessions.retain(|id| {
-                it.session_state(id)
-                    .is_some_and(|state| state.objects.iter().any(|it| it.kind == CACHE_OBJECT))
-            })
-        });
-        let (registry, endpoints) = (&registry, &endpoints);
-        join_all(sessions.into_iter().map(|id| async move {
-            let view = registry.session(&id)?;
-            let endpoint = endpoints.of_session(&view.session.endpoint).ok()??;
-            let spark = Client::new(&endpoint, options)
-                .ok()?
-                .session(view.session.incarnation.as_ref()?);
-            let change = spark.state_changes(view.state.as_deref()).await.ok()?;
-            Some(record_change(registry, &view, change).await)
-        }))
-        .await;
-    }
-}
-
-/// Returns whether the registry has the change now.
-async fn record_change(
-    registry: &RaftRegistry,
-    view: &SessionView,
-    change: SessionStateChange,
-) -> bool {
-    if change.last == view.state.as_ref().map_or(0, |state| state.last) {
-        return true;
-    }
-    let note = command::Kind::NoteSessionState(NoteSessionState {
-        session_id: view.session.session_id.clone(),
-        change: Some(change),
-    });
-    matches!(registry.propose(note).await, Proposed::Applied(_))
+/// A session on its way from one endpoint to another.
+struct Move {
+    from: String,
+    to: String,
+    task: AbortOnDropHandle<()>,
 }
 
 struct Servers {
     service: BackgroundService,
     /// The sessions that are leaving a server that works. Each has a task, so a slow server delays no other session.
-    moves: BTreeMap<String, AbortOnDropHandle<()>>,
+    moves: BTreeMap<String, Move>,
     registry: RaftRegistry,
     endpoints: Endpoints,
     live: LiveStatuses,
@@ -154,7 +117,7 @@ impl Servers {
                 .entry(endpoint.clone())
                 .or_insert_with(Instant::now);
             if since.elapsed() >= MIN_REFUSAL
-                && let Some(other) = self.endpoints.other_than(&endpoint)
+                && let Some(other) = self.endpoints.other_than(&endpoint, &[])
             {
                 let reason = format!("the Spark server at {endpoint} has ended");
                 for view in self.sessions(&endpoint) {
@@ -241,7 +204,7 @@ impl Servers {
 
     /// Moves all sessions away from a drained server that is down. They keep the state that Libra has recorded.
     async fn give_up(&self, endpoint: &str) {
-        let Some(other) = self.endpoints.other_than(endpoint) else {
+        let Some(other) = self.endpoints.other_than(endpoint, &[]) else {
             return;
         };
         let reason = format!("{endpoint} gives no answer, and is drained");
@@ -253,7 +216,7 @@ impl Servers {
 
     /// Begins to move the sessions of drained servers, and those that the leader wants elsewhere.
     fn start_moves(&mut self) {
-        self.moves.retain(|_, task| !task.is_finished());
+        self.moves.retain(|_, it| !it.task.is_finished());
         let (node, now_ms) = (self.registry.node_id(), self.service.now_ms());
         let leaving: Vec<String> = self.registry.view(|registry| {
             let owned = registry.sessions_owned_by(node);
@@ -262,62 +225,62 @@ impl Servers {
             leaving.map(|it| it.session_id.clone()).collect()
         });
         for id in leaving {
-            if self.moves.len() < MAX_MOVES
-                && !self.moves.contains_key(&id)
-                && let Some(task) = self.start_move(&id, now_ms)
+            if !self.moves.contains_key(&id)
+                && let Some(started) = self.start_move(&id, now_ms)
             {
-                self.moves.insert(id, task);
+                self.moves.insert(id, started);
             }
         }
     }
 
     /// `None` if the session cannot move now.
-    fn start_move(&self, id: &str, now_ms: u64) -> Option<AbortOnDropHandle<()>> {
+    fn start_move(&self, id: &str, now_ms: u64) -> Option<Move> {
         let view = self.registry.session(&id.parse().ok()?)?;
-        let (session, from) = (&view.session, &view.session.endpoint);
-        let incarnation = session
-            .incarnation
-            .as_ref()
-            .filter(|_| session.state() == SessionState::Open)?;
-        let (to, reason) = if self.registry.view(|it| is_drained(it, session)) {
-            (
-                self.endpoints.other_than(from)?,
-                format!("{from} is drained"),
-            )
-        } else {
-            let to = session.pending_move(now_ms)?;
-            self.registry
-                .view(|it| it.server(to).filter(|it| it.takes_sessions()).map(drop))?;
-            (
-                to.to_owned(),
-                format!("{from} was full, and {to} had free slots"),
-            )
-        };
+        let from = view.session.endpoint.clone();
+        let leaving = self.moves.values().filter(|it| it.from == from).count();
+        if leaving >= MAX_MOVES || !self.endpoints.accepts_connections(&from) {
+            return None;
+        }
+        let (to, reason) = self.destination(&view.session, now_ms)?;
         let handover = Handover {
             registry: self.registry.clone(),
             service: self.service.clone(),
             live: self.live.clone(),
         };
-        let can_leave = if to == parked_endpoint(session.group()) {
-            // A parked session has no actor that could finish a statement.
-            view.running.is_empty()
-        } else {
-            // A move also restarts the runners of the statements that an earlier move has left behind.
-            view.running
-                .iter()
-                .all(|it| supports_operation_status(incarnation) && handover.can_be_left_behind(it))
-        };
-        (can_leave
-            && session.keeps_state
-            && handover.is_unpinned(session)
-            && self.endpoints.accepts_connections(from))
-        .then_some(())?;
-        let spark = self.client(from)?.session(incarnation);
-        let task = async move { handover.leave(&view, &spark, &to, &reason).await };
-        Some(AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
-            "session-move",
-            task,
-        ))))
+        if !can_leave(&view, &to, |it| handover.can_be_left_behind(it))
+            || !handover.is_unpinned(&view.session)
+        {
+            return None;
+        }
+        let spark = self
+            .client(&from)?
+            .session(view.session.incarnation.as_ref()?);
+        let target = to.clone();
+        let leave = async move { handover.leave(&view, &spark, &target, &reason).await };
+        let task = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("session-move", leave)));
+        Some(Move { from, to, task })
+    }
+
+    /// The endpoint to which the session should move, and the reason in words.
+    fn destination(&self, session: &SessionRecord, now_ms: u64) -> Option<(String, String)> {
+        let from = &session.endpoint;
+        if self.registry.view(|it| is_drained(it, session)) {
+            let arriving: Vec<&str> = self.moves.values().map(|it| it.to.as_str()).collect();
+            return Some((
+                self.endpoints.other_than(from, &arriving)?,
+                format!("{from} is drained"),
+            ));
+        }
+        let to = session.pending_move(now_ms)?;
+        let takes_sessions = self
+            .registry
+            .view(|it| it.server(to).is_some_and(|it| it.takes_sessions()));
+        takes_sessions.then(|| {
+            (
+                to.to_owned(),
+                format!("{from} was full, and {to} had free slots"),
+            )
+        })
     }
 
     /// Ends the statements that this node's sessions have left behind on a server that is now lost.
@@ -490,6 +453,21 @@ fn reset_of(view: &SessionView, to: &str, reason: &str) -> ResetSession {
 fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
     let running = view.running.iter().map(AsRef::as_ref);
     running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
+}
+
+/// Whether the state of the session and its running statements allow a move to the endpoint `to`.
+fn can_leave(view: &SessionView, to: &str, can_stay: impl Fn(&StatementRecord) -> bool) -> bool {
+    let session = &view.session;
+    // A parked session has no actor that could finish a statement.
+    let may_leave_statements = to != parked_endpoint(session.group())
+        && session
+            .incarnation
+            .as_ref()
+            .is_some_and(supports_operation_status);
+    session.state() == SessionState::Open
+        && session.keeps_state
+        // A move also restarts the runners of the statements that an earlier move has left behind.
+        && view.running.iter().all(|it| may_leave_statements && can_stay(it))
 }
 
 /// Whether the statement can end on the old server while its session continues on the new one.

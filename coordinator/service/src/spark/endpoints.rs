@@ -8,24 +8,18 @@ use std::io;
 use std::sync::Arc;
 
 use libra_actors::spark::{CallObserver, Endpoint, EndpointError, Unusable};
-use libra_config::{Config, shorten};
-use libra_proto::admin::{self, Reachable};
-use libra_proto::registry::{
-    Driver, EndpointField, EndpointRecord, Mode, PutEndpoint, RemoveEndpoint, SeedEndpoints,
-    ServerRecord, ServerState, applied, command,
-};
+use libra_config::Config;
+use libra_proto::registry::{Driver, EndpointRecord, Mode, ServerRecord, ServerState};
 use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 
+use crate::ErrorCode;
 use crate::spark::plugin_state::PluginState;
-use crate::{Caller, ErrorCode, Service, ServiceError};
 
 /// The id of each fixed server begins with this.
-const FIXED_PREFIX: &str = "sc://";
-/// Maximum length of an endpoint's connection string.
-const MAX_CONNECTION_BYTES: usize = 4 << 10;
+pub(super) const FIXED_PREFIX: &str = "sc://";
 /// Parameters of a connection string that contain no secrets. All other parameters are HTTP headers, which may contain
 /// secrets.
 const PUBLIC_PARAMETERS: [&str; 4] = ["use_ssl", "user_id", "user_agent", "grpc_max_message_size"];
@@ -321,14 +315,15 @@ impl Endpoints {
         refusing.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Where the next session of the server `name` can continue, in the same group. `None` if nowhere.
-    pub fn other_than(&self, name: &str) -> Option<String> {
+    /// Where the next session of the server `name` can continue, in the same group. `None` if nowhere. `arriving` has
+    /// the destination of each session that is on its way.
+    pub fn other_than(&self, name: &str, arriving: &[&str]) -> Option<String> {
         let group = self
             .0
             .raft
             .view(|it| it.server(name).map(|it| it.group().to_owned()))?;
         // An elastic server has answered its warm-up, even if this node has not probed it yet.
-        self.least_loaded(&group, |it| {
+        self.least_loaded(&group, arriving, |it| {
             it.id != name && self.is_up(&it.id).unwrap_or(it.is_elastic())
         })
     }
@@ -338,6 +333,7 @@ impl Endpoints {
     pub(crate) fn least_loaded(
         &self,
         group: &str,
+        arriving: &[&str],
         fits: impl Fn(&ServerRecord) -> bool,
     ) -> Option<String> {
         let is_elastic = self.0.raft.view(|registry| registry.is_elastic(group));
@@ -353,7 +349,7 @@ impl Endpoints {
         let loads = self.0.raft.view(|registry| {
             names
                 .into_iter()
-                .map(|it| (load_of(registry, &it), it))
+                .map(|it| (load_of(registry, &it, arriving), it))
                 .collect()
         });
         choose(loads, is_down).or_else(|| is_elastic.then(|| parked_endpoint(group)))
@@ -419,7 +415,7 @@ pub fn endpoints_of_file(config: &Config) -> Vec<EndpointRecord> {
 ///
 /// # Errors
 /// When the connection string is not valid.
-fn endpoint_record(connection: &str) -> Result<EndpointRecord, EndpointError> {
+pub(super) fn endpoint_record(connection: &str) -> Result<EndpointRecord, EndpointError> {
     let endpoint = Endpoint::parse(connection)?;
     let parameters = connection.split(';').skip(1).filter(|it| !it.is_empty());
     let is_public = |parameter: &&str| {
@@ -447,179 +443,6 @@ struct Load {
     sessions: usize,
 }
 
-impl Service {
-    /// Returns an error if the endpoint accepts connections but runs nothing. Callers then send no work to the
-    /// endpoint.
-    ///
-    /// # Errors
-    /// When the endpoint runs nothing.
-    pub fn refuse_if_dead(&self, endpoint: &str) -> Result<(), ServiceError> {
-        let Some(defect) = self.inner.options.endpoints.defect(endpoint) else {
-            return Ok(());
-        };
-        let message = format!("nothing was run. {}", defect.describe(endpoint));
-        Err(ServiceError::new(defect.code, message).with("endpoint", endpoint))
-    }
-
-    /// Says why the endpoint runs nothing although it accepts connections, and what helps. `None` if it has no such
-    /// defect.
-    pub(crate) fn describe_defect(&self, endpoint: &str) -> Option<String> {
-        let defect = self.inner.options.endpoints.defect(endpoint)?;
-        Some(defect.describe(endpoint))
-    }
-
-    /// Returns all endpoints with their load, and whether this node can reach them.
-    ///
-    /// # Errors
-    /// When there is no leader.
-    pub async fn endpoints(&self, caller: &Caller) -> Result<Vec<admin::Endpoint>, ServiceError> {
-        caller.may_observe()?;
-        self.catch_up(caller).await?;
-        let names = self.inner.options.endpoints.names();
-        Ok(names.iter().map(|name| self.shown_endpoint(name)).collect())
-    }
-
-    /// Adds an endpoint. An existing endpoint stays as it is. Returns the endpoint, and whether it was added.
-    ///
-    /// # Errors
-    /// When the connection string is not valid, or there is no leader.
-    pub async fn add_endpoint(
-        &self,
-        caller: &Caller,
-        connection: &str,
-        slots: u32,
-    ) -> Result<(admin::Endpoint, bool), ServiceError> {
-        caller.may_administer()?;
-        if connection.len() > MAX_CONNECTION_BYTES {
-            let allowed = format!("up to {MAX_CONNECTION_BYTES} bytes");
-            return Err(ServiceError::invalid("connection", connection, allowed));
-        }
-        let record = endpoint_record(connection)
-            .map_err(|error| ServiceError::invalid("connection", error.value, error.allowed))?;
-        self.seed_endpoints(caller).await?;
-        if !self.view(|registry| self.inner.options.endpoints.uses_fixed_servers(registry)) {
-            let allowed = "none, because Libra launches the servers of the server group `default`";
-            return Err(ServiceError::invalid("connection", record.name, allowed));
-        }
-        let name = record.name.clone();
-        let is_new = self.recorded_endpoint(&name).is_err();
-        if is_new {
-            let put = command::Kind::PutEndpoint(PutEndpoint {
-                endpoint: Some(EndpointRecord { slots, ..record }),
-                ..PutEndpoint::default()
-            });
-            self.propose(caller, put).await?;
-        }
-        Ok((self.shown_endpoint(&name), is_new))
-    }
-
-    /// Changes the slots of an endpoint, and whether the endpoint is drained. A drained endpoint takes no new
-    /// sessions. `None` keeps the present value. Returns the endpoint, and whether anything has changed.
-    ///
-    /// # Errors
-    /// When there is no such endpoint, or no leader.
-    pub async fn change_endpoint(
-        &self,
-        caller: &Caller,
-        name: &str,
-        slots: Option<u32>,
-        draining: Option<bool>,
-    ) -> Result<(admin::Endpoint, bool), ServiceError> {
-        caller.may_administer()?;
-        self.seed_endpoints(caller).await?;
-        let record = self.recorded_endpoint(name)?;
-        let fields = [
-            slots.map(|_| EndpointField::Slots),
-            draining.map(|_| EndpointField::Draining),
-        ];
-        let changed: Vec<i32> = fields.into_iter().flatten().map(i32::from).collect();
-        if changed.is_empty() {
-            return Ok((self.shown_endpoint(name), false));
-        }
-        let put = command::Kind::PutEndpoint(PutEndpoint {
-            endpoint: Some(EndpointRecord {
-                slots: slots.unwrap_or(record.slots),
-                draining: draining.unwrap_or(record.draining),
-                ..record
-            }),
-            changed,
-        });
-        let applied = self.propose(caller, put).await?;
-        let changed = matches!(applied, applied::Result::Done(done) if done.changed);
-        Ok((self.shown_endpoint(name), changed))
-    }
-
-    /// Removes an endpoint. If the endpoint has live sessions, `force` is necessary, and these sessions fail.
-    ///
-    /// # Errors
-    /// When there is no such endpoint, it is the last one, it has live sessions and `force` is false, or there is no
-    /// leader.
-    pub async fn remove_endpoint(
-        &self,
-        caller: &Caller,
-        name: &str,
-        force: bool,
-    ) -> Result<(), ServiceError> {
-        caller.may_administer()?;
-        self.seed_endpoints(caller).await?;
-        let name = self.recorded_endpoint(name)?.name;
-        if !name.starts_with(FIXED_PREFIX) {
-            return Err(ServiceError::invalid(
-                "name",
-                name,
-                "a fixed server; a launched one ends when you drain it",
-            ));
-        }
-        let remove = command::Kind::RemoveEndpoint(RemoveEndpoint { name, force });
-        self.propose(caller, remove).await.map(drop)
-    }
-
-    /// Copies the endpoints in this node's configuration file to the registry, if the registry has no endpoints. Must
-    /// run before an endpoint is added or changed. Otherwise the registry would have only the added or changed
-    /// endpoint, and would lack the file's other endpoints.
-    async fn seed_endpoints(&self, caller: &Caller) -> Result<(), ServiceError> {
-        self.catch_up(caller).await?;
-        if self.view(|registry| registry.servers().next().is_none()) {
-            let endpoints = endpoints_of_file(&self.inner.options.config);
-            let seed = command::Kind::SeedEndpoints(SeedEndpoints { endpoints });
-            self.propose(caller, seed).await?;
-        }
-        Ok(())
-    }
-
-    fn recorded_endpoint(&self, name: &str) -> Result<EndpointRecord, ServiceError> {
-        let record = self.view(|registry| registry.shared_server(name).cloned());
-        record.map(Into::into).ok_or_else(|| {
-            let name = shorten(name);
-            let message = format!("there is no endpoint `{name}`");
-            ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", name)
-        })
-    }
-
-    pub(crate) fn shown_endpoint(&self, name: &str) -> admin::Endpoint {
-        let reachable = match self.inner.options.endpoints.is_up(name) {
-            Some(true) => Reachable::Yes,
-            Some(false) => Reachable::No,
-            None => Reachable::Unknown,
-        };
-        self.view(|registry| {
-            let record = registry.server(name).cloned().unwrap_or_default();
-            let demand = registry.demand(name);
-            let queued = demand.pools.iter().map(|pool| u64::from(pool.eligible));
-            admin::Endpoint {
-                name: name.to_owned(),
-                slots: demand.slots,
-                own_slots: record.slots != 0,
-                draining: record.draining,
-                sessions: registry.live_sessions_at(name).count() as u64,
-                queued: queued.sum(),
-                running: demand.taken.into(),
-                reachable: reachable.into(),
-            }
-        })
-    }
-}
-
 fn choose(loads: Vec<(Load, String)>, is_down: impl Fn(&str) -> bool) -> Option<String> {
     let least = loads
         .into_iter()
@@ -627,12 +450,13 @@ fn choose(loads: Vec<(Load, String)>, is_down: impl Fn(&str) -> bool) -> Option<
     least.map(|(_, name)| name)
 }
 
-fn load_of(registry: &Registry, endpoint: &str) -> Load {
+fn load_of(registry: &Registry, endpoint: &str, arriving: &[&str]) -> Load {
+    let arriving = arriving.iter().filter(|it| **it == endpoint).count();
     let demand = registry.demand(endpoint);
     Load {
         running: demand.taken,
         waiting: demand.pools.iter().map(|pool| pool.eligible).sum(),
-        sessions: registry.live_sessions_at(endpoint).count(),
+        sessions: registry.live_sessions_at(endpoint).count() + arriving,
     }
 }
 
@@ -679,8 +503,8 @@ mod tests {
         ] {
             let record = endpoint_record(connection).unwrap();
             assert_eq!(record.name, "sc://spark:15002");
-            let found = (record.parameters.as_str(), record.has_secrets);
-            assert_eq!(found, (parameters, has_secrets), "{connection}");
+            let stored = (record.parameters.as_str(), record.has_secrets);
+            assert_eq!(stored, (parameters, has_secrets), "{connection}");
         }
         assert!(endpoint_record("http://spark").is_err());
     }

@@ -1,6 +1,7 @@
 //! Spark servers and server groups, and what Libra asks them.
 
 pub(crate) mod drivers;
+pub(crate) mod endpoint_commands;
 pub(crate) mod endpoints;
 pub(crate) mod group_load;
 pub(crate) mod locks;

@@ -113,7 +113,7 @@ impl Service {
         self.inner
             .options
             .endpoints
-            .least_loaded(group, |_| true)
+            .least_loaded(group, &[], |_| true)
             .ok_or_else(|| {
                 let message = "all Spark endpoints are drained: none takes new sessions";
                 ServiceError::new(ErrorCode::NoEndpoint, message)
