@@ -8,10 +8,12 @@ use anyhow::{Result, ensure};
 use libra_tests::harness::{
     Api, GroupProcess, ObjectStore, Signal, State, Submit, built_binary, free_port, until,
 };
+use serde_json::Value;
 
 /// The first start downloads Spark and the jars.
 const LIMIT: Duration = Duration::from_secs(600);
 const QUICK_JAVA: &str = "-XX:TieredStopAtLevel=1";
+const ELASTIC: &str = "--elastic --set=spark.server-groups.default.idle-minutes=0.2";
 /// Plain Parquet tables have no DELETE.
 const BATCH: &str = "
 from pyspark.sql import SparkSession
@@ -30,10 +32,10 @@ fn libra(folder: &Path, arguments: &str) -> Result<Command> {
 }
 
 fn dev(folder: &Path, store: &ObjectStore, arguments: &str) -> Result<Command> {
-    let mut command = libra(
-        folder,
-        &format!("dev --spark-port {} {arguments}", free_port()?),
-    )?;
+    let mut command = libra(folder, &format!("dev {arguments}"))?;
+    if !arguments.contains(ELASTIC) {
+        command.arg(format!("--spark-port={}", free_port()?));
+    }
     for port in ["grpc", "connect", "flight", "livy", "thrift"] {
         command.arg(format!(
             "--set=libra.node.{port}=127.0.0.1:{}",
@@ -82,7 +84,14 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     with_wrong_key.env("AWS_SECRET_ACCESS_KEY", "wrong");
     expect(with_wrong_key, 1, "refuses the keys").await?;
 
-    Box::pin(use_tables(folder, &store, "delta", "DESCRIBE DETAIL t")).await?;
+    Box::pin(use_tables(
+        folder,
+        &store,
+        "delta",
+        "DESCRIBE DETAIL t",
+        false,
+    ))
+    .await?;
 
     expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
     let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
@@ -93,7 +102,27 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
 async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Result<()> {
     let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
     let folder = folder.path();
-    Box::pin(use_tables(folder, &store, "iceberg", "DESCRIBE EXTENDED t")).await
+    Box::pin(use_tables(
+        folder,
+        &store,
+        "iceberg",
+        "DESCRIBE EXTENDED t",
+        false,
+    ))
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_a_view_of_a_delta_table_outlives_a_night_without_servers() -> Result<()> {
+    let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    Box::pin(use_tables(
+        folder.path(),
+        &store,
+        "delta",
+        "DESCRIBE DETAIL t",
+        true,
+    ))
+    .await
 }
 
 /// Runs `libra dev`, and writes tables in a session and a batch. `describe` shows the format and the folder of `t`.
@@ -102,9 +131,15 @@ async fn use_tables(
     store: &ObjectStore,
     format: &str,
     describe: &str,
+    is_elastic: bool,
 ) -> Result<()> {
     let port = free_port()?;
     let arguments = format!("--port {port} --table-format {format} --warehouse s3a://lake/t");
+    let arguments = if is_elastic {
+        format!("{arguments} {ELASTIC}")
+    } else {
+        arguments
+    };
     let mut command = dev(folder, store, &arguments)?;
     // Delta fails if this replaces its own extension. Spark only warns of the missing class.
     command.arg("--set=spark.config.spark.sql.extensions=of.the.User");
@@ -114,7 +149,7 @@ async fn use_tables(
         async move {
             let printed = printed?;
             ensure!(ended?.is_none(), "it ended: {printed}");
-            Ok(printed.contains("# Kill Spark"))
+            Ok(printed.contains("MERGE"))
         }
     })
     .await?;
@@ -134,9 +169,17 @@ async fn use_tables(
         detail.contains(&format!("\"{format}\"")) && detail.contains("s3a://lake/t/t"),
         "{detail}"
     );
+    sql("CREATE TEMPORARY VIEW v AS SELECT id FROM t").await?;
     std::fs::write(folder.join("job.py"), BATCH)?;
     expect(libra(folder, &format!("submit --url {url} job.py"))?, 0, "").await?;
-    assert_eq!(sql("SELECT id FROM t").await?, "[[1]]");
+    if is_elastic {
+        until("the last server to end", LIMIT, || async {
+            let group: Value = api.get("server-groups/default").await?.json(&[200])?;
+            Ok(group["servers"].as_array().is_some_and(Vec::is_empty))
+        })
+        .await?;
+    }
+    assert_eq!(sql("SELECT id FROM v").await?, "[[1]]");
 
     for code in ["SET", "SET fs.s3a.secret.key"] {
         ensure!(
