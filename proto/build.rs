@@ -15,6 +15,7 @@ const PROTOS: &[&str] = &[
     "libra/raft/v1/transport.proto",
     "libra/peer/v1/peer.proto",
     "libra/peer/v1/lease.proto",
+    "libra/peer/v1/checkup.proto",
     "libra/events/v1/events.proto",
     "libra/admin/v1/admin.proto",
 ];
@@ -24,6 +25,7 @@ const REFLECTED: &str = "libra/admin/v1/admin.proto";
 
 /// The answers of the operator's service that `libra admin` writes as JSON.
 const AS_JSON: &[&str] = &[
+    "AvoidableLimit",
     "BackupDone",
     "BackupHeader",
     "BatchAccepted",
@@ -40,21 +42,28 @@ const AS_JSON: &[&str] = &[
     "EndpointChanged",
     "EndpointDiagnosis",
     "EndpointRemoved",
+    "ExternalMember",
     "FailedStarts",
     "FsyncDiagnosis",
     "GetSessionResponse",
+    "GetUserResponse",
     "Grant",
     "GrantsChanged",
+    "Group",
+    "GroupChanged",
+    "HandOverResponse",
     "KeptSlot",
     "LeaseDiagnosis",
     "ListEndpointsResponse",
     "ListGrantsResponse",
+    "ListGroupsResponse",
     "ListLocksResponse",
     "ListServerGroupsResponse",
     "ListSessionsResponse",
     "ListSettingsResponse",
     "ListStatementsResponse",
     "ListTokensResponse",
+    "ListUsersResponse",
     "Member",
     "Node",
     "NodeRemoved",
@@ -90,7 +99,11 @@ const AS_JSON: &[&str] = &[
     "TokenCreated",
     "TokenRevoked",
     "Totals",
+    "User",
+    "UserChanged",
+    "UserWork",
     "WaitingFor",
+    "WithheldGroup",
 ];
 
 /// Fields whose form or name in JSON does not follow from their type.
@@ -102,6 +115,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         r#"serialize_with = "crate::json::hash""#,
     ),
     ("DiagnoseResponse.build", "flatten"),
+    ("GetUserResponse.user", "flatten"),
     ("ListSessionsResponse.next", "skip"),
     (
         "ListStatementsResponse.batches",
@@ -255,6 +269,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.PutServer.server")
         .boxed(".libra.registry.v1.Submit.failed")
         .boxed(".libra.registry.v1.Submit.access")
+        .boxed(".libra.registry.v1.Submit.sender")
         .boxed(".libra.registry.v1.StatementRecord.access")
         .boxed(".libra.registry.v1.StatementRecord.left_behind_in")
         .boxed(".libra.registry.v1.CreateSession.client")

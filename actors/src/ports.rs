@@ -340,6 +340,8 @@ pub struct ReplicationOptions {
     /// Whether a client reads the result while it is written. If so, rows beyond the size limit go only to this
     /// client.
     pub passes_rest: bool,
+    /// A limit of this result, beside that of the cluster.
+    pub max_rows: Option<u64>,
     /// Trace context of the statement, if it is traced.
     pub trace: Option<TraceContext>,
 }

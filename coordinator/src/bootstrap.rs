@@ -235,7 +235,7 @@ fn warn_of_different_settings(registry: &RaftRegistry, config: &Config) {
     let values = differing
         .iter()
         .map(|setting| (setting.name.as_str(), setting.file.as_str()));
-    let command = libra_cli::settings_set_command(values);
+    let command = libra_doctor::settings_set_command(values);
     let command = command.map(|command| format!("; to change the cluster: {command}"));
     tracing::warn!(
         "the cluster's settings apply, not those in this node's file: {}{}",

@@ -21,6 +21,7 @@ use tonic::transport::Server;
 use tonic::{Request, Status};
 use tonic_reflection::server::{v1, v1alpha};
 
+use crate::checkups::CheckupService;
 use crate::leases::LeaseService;
 use crate::telemetry::traces::Traced;
 
@@ -32,6 +33,7 @@ pub(crate) struct Services {
     pub(crate) raft: RaftService,
     pub(crate) peer: PeerService,
     pub(crate) leases: LeaseService,
+    pub(crate) checkups: CheckupService,
     pub(crate) admin: AdminService,
     /// The service whose readiness the gRPC health check reports.
     pub(crate) service: Service,
@@ -66,10 +68,12 @@ pub(crate) fn start(
     let raft = InterceptedService::new(services.raft, nodes_only);
     let peer = InterceptedService::new(services.peer.into_server(), nodes_only);
     let leases = InterceptedService::new(services.leases.into_server(), nodes_only);
+    let checkups = InterceptedService::new(services.checkups.into_server(), nodes_only);
     let internal = Routes::new(health_server.clone())
         .add_service(Traced(raft))
         .add_service(Traced(peer))
-        .add_service(Traced(leases));
+        .add_service(Traced(leases))
+        .add_service(Traced(checkups));
     let servers = match admin {
         None => vec![serve(
             Port::Grpc,

@@ -19,6 +19,7 @@
 pub mod adapters;
 mod background;
 pub mod bootstrap;
+mod checkups;
 pub mod cli;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;

@@ -36,6 +36,8 @@ impl Kind {
             Self::ServerGroupChanged(_) => EventKind::ServerGroupChanged,
             Self::TokenCreated(_) => EventKind::TokenCreated,
             Self::TokenRevoked(_) => EventKind::TokenRevoked,
+            Self::GroupChanged(_) => EventKind::GroupChanged,
+            Self::UserChanged(_) => EventKind::UserChanged,
             Self::GrantsChanged(_) => EventKind::GrantsChanged,
         }
     }

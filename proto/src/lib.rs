@@ -57,14 +57,7 @@ pub mod raft {
 }
 
 /// Calls between coordinators. Generated from the package `libra.peer.v1`.
-#[expect(
-    unused_qualifications,
-    clippy::allow_attributes,
-    reason = "generated code; the .proto file carries the comments"
-)]
-pub mod peer {
-    tonic::include_proto!("libra.peer.v1");
-}
+pub use libra::peer::v1 as peer;
 
 // The generated code for `libra.admin.v1` refers to `libra.events.v1` by a relative path. So these modules are nested
 // like the packages.
@@ -74,6 +67,12 @@ pub mod peer {
     reason = "generated code; the .proto files carry the comments"
 )]
 mod libra {
+    pub(crate) mod peer {
+        pub mod v1 {
+            tonic::include_proto!("libra.peer.v1");
+        }
+    }
+
     pub(crate) mod events {
         pub mod v1 {
             tonic::include_proto!("libra.events.v1");

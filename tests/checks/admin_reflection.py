@@ -321,6 +321,13 @@ def tokens(node):
     assert node.call("RevokeToken", id=made.token.id).changed
     assert not node.call("RevokeToken", id=made.token.id).changed
     node.refused("NOT_FOUND", "TOKEN_NOT_FOUND", "RevokeToken", id="x")
+    assert node.call("ChangeGroup", name="g", users=["ben"]).changed
+    assert [list(group.members) for group in node.call("ListGroups").groups if group.name == "g"] == [["ann", "ben"]]
+    assert node.call("DisableUser", name="ann").changed
+    assert [user.name for user in node.call("ListUsers").users if user.disabled] == ["ann"]
+    assert node.call("EnableUser", name="ann").changed
+    assert list(node.call("GetUser", name="ann").user.groups) == ["g"]
+    assert not node.call("HandOver", **{"from": "ann", "to": "ben"}).objects
 
 
 def grants(node):

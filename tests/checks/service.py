@@ -11,11 +11,11 @@ MAX_FILES = 15
 # task needs belongs to `BackgroundService`.
 WITHOUT_CALLER = {
     "they find out who the caller is, or record that": """
-        caller identify until_invalid is_revoked has_submitted has_submitted_batch holder requires_authentication
+        caller identify until_invalid revocation has_submitted has_submitted_batch holder requires_authentication
         accepts_tokens accepts_passwords has_sign_on begin_login audit_login audit_refusal next_session_matches""",
     "they tell about the node or the cluster, and about no user": """
         options config drained health cluster state_hash leader node_load applied_index now_ms has_pool
-        has_default_per_user refuse_if_dead""",
+        checkup_changes has_default_per_user refuse_if_dead""",
     "they go on with a record that the port has read with a `Caller`": """
         until_ended until_readable waiter next_change local_statement kept_profile holders flight_addresses
         blocked_sessions""",

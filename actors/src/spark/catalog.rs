@@ -36,19 +36,22 @@ impl SparkSession {
         sql: &str,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
-        let mut request = self.client().request(self.catalog_request(sql));
-        if let Ok(value) = MetadataValue::try_from(user)
-            && !user.is_empty()
-        {
-            request.metadata_mut().insert(USER_HEADER, value);
-        }
-        if let Some(state) = self.client().state() {
+        let send = |revision: HeaderMap| {
+            let mut request = self.client().request(self.catalog_request(sql));
+            if let Ok(value) = MetadataValue::try_from(user)
+                && !user.is_empty()
+            {
+                request.metadata_mut().insert(USER_HEADER, value);
+            }
             let headers: &mut HeaderMap = request.metadata_mut().as_mut();
-            headers.extend([state.caller_header(access)]);
-        }
-        let mut rpc = self.client().rpc();
+            headers.extend(revision);
+            headers.extend(self.client().state().map(|it| it.caller_header(access)));
+            let mut rpc = self.client().rpc();
+            async move { rpc.execute_plan(request).await }
+        };
         let read = async move {
-            let mut responses = rpc.execute_plan(request).await?.into_inner();
+            let started = self.client().start_statement(access, send).await;
+            let mut responses = started?.into_inner();
             let mut rows = Bytes::new();
             while let Some(response) = responses.message().await? {
                 if let Some(ResponseType::SqlCommandResult(result)) = response.response_type

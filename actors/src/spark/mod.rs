@@ -45,8 +45,8 @@ pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
-    CatalogObject, CoreWait, GrantAnswer, GrantRequest, Operations, PromiseReport, SparkOperation,
-    StoppedWrite, TableWait, WritePhase,
+    CatalogObject, CoreWait, Cores, GrantAnswer, GrantRequest, Operations, OwnedObjects,
+    PromiseReport, SparkOperation, StoppedWrite, TableWait, WritePhase,
 };
 pub use pushed_state::{
     GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON,

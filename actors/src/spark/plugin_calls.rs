@@ -53,6 +53,8 @@ const GRANT_REQUESTS_KEY: &str = "libra.grant-requests";
 const GRANT_ANSWER_KEY: &str = "libra.grant-answer";
 /// A table, schema or catalog follows, as JSON.
 const OBJECT_KEY: &str = "libra.object/";
+/// The name of a user follows.
+const OWNED_KEY: &str = "libra.owned/";
 const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
 /// The answer is the number of running tasks of each operation that has some.
 const TASKS_KEY: &str = "libra.tasks";
@@ -66,9 +68,12 @@ const REUSE_KEY: &str = "libra.reuse/";
 /// The features of a plug-in that knows the keys with these names.
 const OBJECT_FEATURE: &str = "catalog-object";
 const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
+const OWNERS_FEATURE: &str = "owners";
 const PROMISES_FEATURE: &str = "promises";
 const CATALOG_ID_KEY: &str = "libra.catalog-id";
 const CATALOG_ID_FEATURE: &str = "catalog-id";
+const CORES_KEY: &str = "libra.cores";
+const CORES_FEATURE: &str = "cores";
 const RESERVES_FEATURE: &str = "reserves";
 const REUSE_FEATURE: &str = "reuse";
 const STOPPED_WRITE_FEATURE: &str = "stopped-write";
@@ -83,6 +88,8 @@ pub(super) const OLD_PLUGIN: [&str; 2] = [
 const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// For a result key, the plug-in may have to list all partitions of a large table.
 const REUSE_LIMIT: Duration = Duration::from_secs(30);
+/// To find what a user owns, the plug-in reads all tables of all catalogs.
+const OWNED_LIMIT: Duration = Duration::from_secs(25);
 /// Maximum number of times that a statement is sent, if the plug-in refuses it each time.
 const MAX_ATTEMPTS: usize = 4;
 /// After this time, this module stops resending a refused statement, because the session may have another owner by
@@ -149,6 +156,9 @@ pub struct GrantRequest {
     /// The names that the statement marks as users, with the word `USER`.
     #[serde(default)]
     pub users: Vec<String>,
+    /// Whether the statement says `ALL` in place of the rights.
+    #[serde(default)]
+    pub all: bool,
     /// The object of the grants. The plug-in of 48bcabc does not send it.
     pub object: Option<CatalogObject>,
 }
@@ -177,8 +187,24 @@ struct AnswerToRequest<'a> {
 pub struct CatalogObject {
     /// False only if the catalog has said that there is no such object.
     pub exists: bool,
-    /// The users who have created the object and its schema, each as a grant of `OWN`.
+    /// The owners of the object and of its schema, each as a grant of `OWN`.
     pub owners: Vec<GrantMessage>,
+}
+
+/// The schemas, tables and views of one owner.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnedObjects {
+    /// Each object as a grant of `OWN`.
+    pub objects: Vec<GrantMessage>,
+    /// What could not be searched, as sentences.
+    pub problems: Vec<String>,
+}
+
+/// The cores of a server's executors. A core is the room for one task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cores {
+    pub used: u32,
+    pub total: u32,
 }
 
 /// Why an operation has no core.
@@ -254,6 +280,23 @@ impl Client {
     pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
         let id = self.ask_if_supported::<String>(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned());
         Ok(id.await?.filter(|it| !it.is_empty()))
+    }
+
+    /// The version of Spark. `None` if it has no plug-in that tells it.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn spark_version(&self) -> Result<Option<String>, SparkError> {
+        Ok(self.hello().await?.map(|hello| hello.spark_version))
+    }
+
+    /// The cores of the server. `None` if it has no plug-in that tells them.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn cores(&self) -> Result<Option<Cores>, SparkError> {
+        self.ask_if_supported(CORES_FEATURE, CORES_KEY.to_owned())
+            .await
     }
 
     /// Whether Spark has a plug-in that locks only in files.
@@ -408,6 +451,23 @@ impl Client {
     pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
         let key = format!("{OBJECT_KEY}{}", json!(grant));
         self.ask_if_supported(OBJECT_FEATURE, key).await.ok()?
+    }
+
+    /// What a user owns. `None` if Spark has no plug-in that tells it.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn owned_objects(&self, user: &str) -> Result<Option<OwnedObjects>, SparkError> {
+        self.ask_within(OWNED_LIMIT, OWNERS_FEATURE, format!("{OWNED_KEY}{user}"))
+            .await
+    }
+
+    /// Whether the plug-in knows the statements `OWNER TO` and `REASSIGN OWNED`.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn changes_owners(&self) -> Result<bool, SparkError> {
+        self.has_feature(OWNERS_FEATURE).await
     }
 
     /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
@@ -641,14 +701,16 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE, CATALOG_ID_FEATURE],
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE, CATALOG_ID_FEATURE, CORES_FEATURE, OWNERS_FEATURE],
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY],
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, LOCKS_HEADER, REUSE_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<Hello>("hello");
+        check::<OwnedObjects>("owned");
+        check::<Cores>("cores");
         check::<LockReport>("lock-report");
         check::<LockAnswer>("lock-answer");
         check::<PromiseReport>("promise");

@@ -101,6 +101,8 @@ pub struct PushedUser {
     pub name: String,
     pub groups: Vec<String>,
     pub is_admin: bool,
+    /// Only for `SHOW GRANTS`. The coordinators keep such a user out.
+    pub is_disabled: bool,
 }
 
 impl From<&Grant> for GrantMessage {

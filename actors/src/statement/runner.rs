@@ -144,6 +144,7 @@ impl Runner {
                 self.statement.source(),
                 StatementSource::Flight | StatementSource::Thrift
             ),
+            max_rows: self.statement.source().max_rows(),
             trace: spans::trace_context(&self.statement),
         };
         let results = Arc::clone(&self.ports.results);

@@ -25,6 +25,7 @@ mod statement;
 mod statement_list;
 mod time;
 mod usage;
+mod user;
 mod whole;
 
 pub use batch::{Batch, BatchList, BatchLog, BatchState, StoredFile, SubmitBatchRequest};
@@ -41,7 +42,7 @@ pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{ChangePoolRequest, CreateSessionRequest, PutPoolRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
-pub use rights::{Grant, GrantList, Granted, RightRequest};
+pub use rights::{Grant, GrantList, Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
 pub use server_group::{
     BlockedSession, FailedStarts, Replacement, Server, ServerGroup, ServerGroupChange,
     ServerGroupList, ServerGroupSample, ServerGroupSettings,
@@ -56,3 +57,7 @@ pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor};
 pub use statement_list::StatementList;
 pub use time::Timestamp;
 pub use usage::{Usage, UsageList, UsageSum};
+pub use user::{
+    ExternalMember, Group, GroupChange, GroupList, HandOverRequest, HandedOver, User, UserChange,
+    UserList,
+};

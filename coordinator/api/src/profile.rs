@@ -43,6 +43,10 @@ pub struct PlanOperator {
     /// What the operator does, in words.
     #[schema(example = "joining `orders` with `customers` on `customer_id`")]
     pub what: String,
+    /// The condition of a filter, or the strategy of a join. `…` stands for a value that is not in the statement's text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "sort-merge join (inner): both sides are shuffled and sorted")]
+    pub detail: Option<String>,
     /// The operator's name in Spark, as `EXPLAIN` shows it. Missing for work that is not in the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "SortMergeJoin")]

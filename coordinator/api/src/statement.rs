@@ -27,8 +27,8 @@ pub struct Statement {
     /// The kind of statement. Always `sql`.
     #[schema(example = "sql")]
     pub kind: String,
-    /// The interface that the statement came from: `rest`, `cli` (`libra sql`), `connect` (PySpark, JDBC, dbt) or
-    /// `flight` (ADBC, BI tools).
+    /// The interface that the statement came from: `rest`, `cli` (`libra sql`), `connect` (PySpark, JDBC, dbt),
+    /// `flight` (ADBC, BI tools), `thrift` (beeline, Hive's JDBC driver) or `mcp` (agents).
     #[schema(value_type = String, example = "rest")]
     pub source: Cow<'static, str>,
     /// The statement's pool.

@@ -23,7 +23,6 @@ mod usage;
 use std::io::{self, Write as _};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub use admin::settings_set_command;
 pub use arguments::{ClientCommand, escape_sql_comments};
 pub use report::Failure;
 

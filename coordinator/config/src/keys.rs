@@ -18,8 +18,8 @@ use super::parse::{
 use super::ports::{PORTS, Port};
 use super::server_groups;
 use super::settings::{
-    AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, Node, RIGHTS_MODES, Secret,
-    TABLE_LOCKS,
+    AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, McpMode, Node, RIGHTS_MODES,
+    Secret, TABLE_LOCKS,
 };
 
 /// The kind of value that a key takes, with the function that stores the value in [`Config`].
@@ -499,7 +499,7 @@ static OTHER_KEYS: &[Key] = &[
     },
     list(
         "libra.http.hosts",
-        "Names for a node on loopback addresses that asks for no credential, beside `localhost`: [libra.example]",
+        "Further names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example]",
         |c, items| {
             let allowed = "a list of host names, without port";
             let all_fit = items.iter().all(|item| is_host_name(item));
@@ -741,6 +741,19 @@ static OTHER_KEYS: &[Key] = &[
         "off",
         "Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on",
         |c, v| put(&mut c.security.rights, rights_mode(v)),
+    ),
+    one(
+        "libra.mcp",
+        "read",
+        "What agents may do through /mcp: read, write or off",
+        |c, v| {
+            let modes = [
+                ("read", McpMode::Read),
+                ("write", McpMode::Write),
+                ("off", McpMode::Off),
+            ];
+            put(&mut c.mcp, word(v, &modes))
+        },
     ),
     unset(
         "libra.table-locks",

@@ -50,5 +50,5 @@ pub use ports::{PORTS, Port, PortRow};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
     Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Ldap, Limits, Log,
-    LogFormat, Login, Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
+    LogFormat, Login, McpMode, Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
 };

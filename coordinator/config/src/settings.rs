@@ -31,6 +31,7 @@ pub struct Config {
     pub batches: Batches,
     pub limits: Limits,
     pub http: Http,
+    pub mcp: McpMode,
     /// `libra.security`: authentication and roles.
     pub security: Security,
     /// Where Spark keeps the locks and versions of tables.
@@ -43,6 +44,15 @@ pub struct Config {
     /// The pools of a new cluster. They come from the allocation file. Without that file, they are the default pools.
     pub pools: Vec<PoolRecord>,
     pub given: GivenKeys,
+}
+
+/// What agents may do through `/mcp`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum McpMode {
+    Off,
+    #[default]
+    Read,
+    Write,
 }
 
 /// The keys that the file, the environment or `--set` has set. All values of this type compare as equal, so two
@@ -207,6 +217,7 @@ pub struct Http {
     /// Origins that browsers may call from: `*`, or `scheme://host[:port]`. Empty = CORS is off.
     pub cors_origins: Vec<String>,
     /// Host names that browsers may use besides `localhost`. Applies if the node only listens on loopback addresses.
+    /// Also the names under which `/mcp` is the audience of OAuth tokens.
     pub hosts: Vec<String>,
 }
 
@@ -515,6 +526,7 @@ impl Config {
     /// A configuration in which all fields are empty. The loader then sets the defaults.
     pub(super) fn blank() -> Self {
         Self {
+            mcp: McpMode::default(),
             table_locks: TableLocks::Unspecified,
             node: Node::default(),
             cluster: Cluster::default(),

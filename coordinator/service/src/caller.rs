@@ -11,7 +11,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use libra_proto::registry::{BatchRecord, Mode, SessionRecord, StatementRecord};
+use libra_proto::registry::{
+    BatchRecord, CredentialUse, ExternalGroups, Mode, SessionRecord, StatementRecord,
+};
 use libra_proto::types::UserName;
 use libra_raft::registry::is_shared_default;
 use tokio::time::Instant;
@@ -48,7 +50,10 @@ impl Role {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     pub user: UserName,
+    /// The groups that Libra keeps and those in `external`, when the request arrived. Sorted.
     pub groups: Vec<String>,
+    /// What an identity provider, LDAP or a certificate says. `None` for a token that an administrator has created.
+    pub(crate) external: Option<ExternalGroups>,
     pub role: Role,
     /// Expiry of the credential, in milliseconds since the Unix epoch; 0 = never.
     pub expires_at_ms: u64,
@@ -68,6 +73,17 @@ pub struct Identity {
     pub(crate) token_id: String,
 }
 
+impl Identity {
+    /// What the registry records of a request.
+    pub(crate) fn to_use(&self) -> CredentialUse {
+        CredentialUse {
+            user: self.user.to_string(),
+            token_id: self.token_id.clone(),
+            external: self.external.clone(),
+        }
+    }
+}
+
 /// The sender of a request, with rights and deadlines. The first argument of each use case (method of `Service`).
 #[derive(Debug, Clone)]
 pub struct Caller {
@@ -83,6 +99,8 @@ pub struct Caller {
     pub(crate) deadline: Instant,
     /// True if the caller accepts data that this node has applied, but that may be out of date.
     pub(crate) accepts_stale: bool,
+    /// True if the caller's statements may only read, whatever the credential allows.
+    pub(crate) only_reads: bool,
 }
 
 impl Caller {
@@ -96,6 +114,7 @@ impl Caller {
             leader_deadline,
             deadline: leader_deadline,
             accepts_stale: false,
+            only_reads: false,
         }
     }
 
@@ -155,6 +174,14 @@ impl Caller {
         }
     }
 
+    /// The same caller, whose statements may only read.
+    pub(crate) fn as_reader(&self) -> Self {
+        Self {
+            only_reads: true,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn leader_deadline(&self) -> Instant {
         self.leader_deadline.max(Instant::now() + MIN_LEADER_WAIT)
     }
@@ -169,8 +196,7 @@ impl Caller {
         &self.user
     }
 
-    /// Groups of the user for whom the caller acts. Empty if an administrator acts for another user, whose groups are
-    /// not known.
+    /// Groups of the user for whom the caller acts. Empty if an administrator acts for another user.
     pub(crate) fn groups(&self) -> &[String] {
         let own = self.identity.as_ref().filter(|it| it.user == self.user);
         own.map_or(&[], |identity| &identity.groups)

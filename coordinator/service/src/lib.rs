@@ -3,7 +3,7 @@
 //! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
 //! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
-//! applications), `cluster` (use cases of operators), `auth` and `audit`. All of them use `registry` and `error`.
+//! applications), `cluster` (use cases of operators), `users`, `auth` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -16,6 +16,7 @@ mod auth;
 mod background;
 mod batches;
 mod caller;
+mod client_kind;
 pub mod clock;
 mod cluster;
 mod error;
@@ -24,14 +25,17 @@ pub mod plugin;
 mod pools;
 mod registry;
 mod results;
+mod rights;
 mod sessions;
 mod snapshots;
 mod spark;
 mod statements;
+mod users;
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -44,7 +48,7 @@ pub use auth::authentication::Credentials;
 pub use auth::authentication::{bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;
 pub use auth::jwt::Claims;
-pub use auth::rights::{GrantFilter, GrantOutcome, ListedGrant, parse_grant};
+pub use auth::rights::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
 use auth::shares::Shares;
 pub use auth::shares::{Held, Holder};
 pub use auth::sign_on::AuthorizationResponse;
@@ -53,6 +57,8 @@ pub use auth::tokens::{FIRST_ADMIN, READER, bootstrap_record, new_token, random_
 pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
+pub use client_kind::client_of_statement;
+pub use cluster::checkup::{Checkup, CheckupChanges, NodeReplies};
 pub use cluster::events::{EventFilter, EventReader};
 pub use cluster::health::{ComponentHealth, Health, HealthProbe};
 pub use cluster::members::DrainOutcome;
@@ -74,6 +80,9 @@ pub use registry::changes::VisibleChanges;
 pub use registry::waits::Waiter;
 pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
+pub use rights::explain::{ObjectRights, RightsQuestion};
+pub use rights::hand_over::HandOver;
+pub use rights::refusals::LackedRight;
 pub use sessions::conf::without_ignored;
 pub use sessions::losses::{losses, reasons_to_stay};
 pub use sessions::moves::MoveOutcome;
@@ -85,15 +94,18 @@ pub use spark::group_load::GroupLoad;
 pub use spark::names::NameQuery;
 pub use spark::placement::{launch_conf, settings_of_group};
 pub use spark::server_groups::{GroupOutcome, OtherSettings};
+pub use spark::status::SparkServer;
 pub use statements::CancelOutcome;
+pub use statements::agents::{Agent, AgentWork, LIST_TABLES};
 pub use statements::canonical::body_hash;
 pub use statements::clients::{
     ClientOperation, InterruptTarget, NewClientSession, client_session_id,
 };
+pub use statements::dbt::without_dbt_comment;
 pub use statements::history::StatementPage;
 pub use statements::reuse::ReuseSummary;
 pub use statements::submit::{Client, Submission, Submitted};
-pub use statements::usage::MeasuredUsage;
+pub use statements::usage::{DailyUsage, Grouping, MeasuredUsage};
 
 pub use libra_config::cluster_settings::SettingView;
 
@@ -138,11 +150,13 @@ struct Inner {
     settings: EffectiveConfig,
     provider: auth::jwt::Provider,
     passwords: auth::passwords::Passwords,
+    recent_uses: users::RecentUses,
     waiters: Waiters,
     shares: Shares,
     /// Limits the number of concurrent queries for names of tables and columns.
     name_queries: Semaphore,
     started_at_ms: u64,
+    has_started: AtomicBool,
     draining: CancellationToken,
     /// Refused requests, counted for the audit.
     refusals: Mutex<Refusals>,
@@ -151,6 +165,7 @@ struct Inner {
     /// When the driver of each batch last sent a report to this node.
     batch_reports: Mutex<BTreeMap<BatchId, Instant>>,
     spark_operations: SparkOperations,
+    checkups: cluster::checkup::Checkups,
     _forwarding: AbortOnDropHandle<()>,
 }
 
@@ -220,15 +235,18 @@ impl BackgroundService {
             passwords: auth::passwords::Passwords::new(options.config.security.ldap.clone()),
             options,
             settings,
+            recent_uses: users::RecentUses::default(),
             waiters,
             shares: Shares::default(),
             name_queries: Semaphore::new(spark::names::MAX_CONCURRENT_QUERIES),
             started_at_ms: now_ms(),
+            has_started: AtomicBool::new(false),
             draining: CancellationToken::new(),
             refusals: Mutex::default(),
             driver_reports: Mutex::default(),
             batch_reports: Mutex::default(),
             spark_operations: SparkOperations::default(),
+            checkups: cluster::checkup::Checkups::default(),
             _forwarding: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
                 "change-feed",
                 forwarding,

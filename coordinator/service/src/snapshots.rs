@@ -13,6 +13,7 @@ use libra_raft::registry::{Registry, StatementCounts};
 use libra_storage::live::LiveStatus;
 
 use crate::Service;
+use crate::client_kind::client_of_session;
 
 /// Maximum number of active statements in the snapshot of a session.
 pub(crate) const MAX_ACTIVE: usize = 100;
@@ -48,6 +49,8 @@ pub struct SessionSnapshot {
     pub application: Option<ServerRecord>,
     /// REST address of the node that owns the session; empty if this node is not registered.
     pub owner_http: String,
+    /// The kind of client, in words.
+    pub client: &'static str,
     pub counts: StatementCounts,
     /// What the session has changed in Spark. `None` if it has changed nothing, or if its changes are not recorded.
     pub spark_state: Option<Arc<SessionStateRecord>>,
@@ -194,6 +197,7 @@ fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnaps
     SessionSnapshot {
         state: shown_state(registry, record),
         owner_http,
+        client: client_of_session(registry, record),
         counts: id
             .as_ref()
             .map(|id| registry.counts(id))

@@ -54,7 +54,12 @@ impl SingleNode {
             ),
             leases: NodeLeases::new(node.handle()),
             identity: identity.clone(),
-            endpoints: Endpoints::new(node.handle(), Vec::new(), false, None),
+            endpoints: Endpoints::new(
+                node.handle(),
+                Vec::new(),
+                &libra_config::Config::default(),
+                None,
+            ),
             timeout: LIMIT,
         };
         Self {

@@ -323,6 +323,14 @@ impl EventLog {
                 let (token_id, user) = (&it.id, &it.user);
                 tracing::info!(token_id, user, term, log_index, "token revoked");
             }
+            Kind::GroupChanged(it) => {
+                let (group, users, removed) = (&it.group, it.users.join(" "), it.removed);
+                tracing::info!(group, users, removed, term, log_index, "group changed");
+            }
+            Kind::UserChanged(it) => {
+                let (user, disabled) = (&it.user, it.disabled);
+                tracing::info!(user, disabled, term, log_index, "user changed");
+            }
             Kind::GrantsChanged(it) => {
                 let (grants, revoked) = (it.grants.join("; "), it.revoked);
                 tracing::info!(grants, revoked, term, log_index, "grants changed");

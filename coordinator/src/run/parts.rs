@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Environment, RunError, options};
 use crate::adapters::{RegisteredNodes, RenewalContext};
 use crate::background::{self, BackgroundTasks, EventLog, PortProbe, Probes};
+use crate::checkups::{CheckupService, ask_nodes};
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
@@ -144,6 +145,10 @@ impl Parts {
         Services {
             raft: raft.service(),
             leases: LeaseService::new(peer_identity.clone(), self.leases.clone()),
+            checkups: CheckupService {
+                peer_identity: peer_identity.clone(),
+                service: self.service.for_ports(),
+            },
             peer: PeerService::new(peer_identity, results, history, live, closing),
             admin: AdminService::new(front.clone(), self.peers.clone()),
             service: self.service.for_ports(),
@@ -200,6 +205,13 @@ impl Parts {
             "history-exchange",
             history::exchange(settings, move || service.now_ms(), raft, history, peers),
         );
+        let peers = self.peers.clone();
+        tasks.spawn(
+            "checkups",
+            self.service
+                .clone()
+                .run_checkups(move || ask_nodes(peers.clone())),
+        );
         tasks.spawn("leader-note", background::note_leadership(registry.clone()));
         tasks.spawn(
             "result-repair",
@@ -213,6 +225,7 @@ impl Parts {
             "usage",
             background::record_usage(registry.clone(), self.service.clone()),
         );
+        tasks.spawn("last-uses", self.service.clone().record_uses());
         tasks.spawn(
             "first-token",
             background::first_token(self.service.clone(), registry.clone()),
@@ -311,10 +324,5 @@ fn endpoints(
     let parsed = remotes.map(|remote| Endpoint::parse(remote.reveal()));
     let observer: Arc<dyn CallObserver> = Arc::<SparkMetrics>::clone(spark);
     let own = parsed.collect::<Result<_, _>>()?;
-    Ok(Endpoints::new(
-        raft.clone(),
-        own,
-        config.spark.launch.master.is_some(),
-        Some(observer),
-    ))
+    Ok(Endpoints::new(raft.clone(), own, config, Some(observer)))
 }

@@ -102,7 +102,9 @@ impl<'a> Start<'a> {
         self.catch_up(&self.raft.handle()).await?;
         self.probe_endpoints().await;
         self.register().await?;
-        self.create_shared_session().await
+        self.create_shared_session().await?;
+        self.parts.service.mark_started();
+        Ok(())
     }
 
     async fn join_group(&self) -> Result<(), RunError> {

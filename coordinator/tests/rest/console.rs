@@ -49,7 +49,10 @@ async fn all_pages_are_there_for_browsers_only() {
         "/sessions/default",
         "/sql",
         "/sql?job=job-1",
+        "/?period=day",
         "/pools",
+        "/pools?new=true",
+        "/usage?by=group&since=2999-01-01",
         "/servers",
         "/servers?group=default",
         "/usage",
@@ -266,7 +269,7 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
 async fn a_form_changes_only_what_was_edited() {
     let node = TestNode::shared().await;
     let client = &node.client;
-    let page_of_ann = page(client, "/pools").await;
+    let page_of_ann = page(client, "/pools?change=default").await;
     assert!(page_of_ann.text().contains(r#"name="was.weight""#));
     // Ann and Bob have both opened the page with weight 1 and minShare 2. Each changes one value and saves.
     for (edited, unedited) in [
@@ -410,6 +413,7 @@ async fn everybody_sees_what_the_api_would_show_them() {
     let token = async |user: &str, role: &str| {
         let new = NewToken {
             user: user.to_owned(),
+            name: String::new(),
             groups: Vec::new(),
             role: role.to_owned(),
             lifetime: None,

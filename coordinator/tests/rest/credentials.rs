@@ -152,6 +152,7 @@ pub(crate) async fn token_with_role(
     let operator = Caller::anonymous(Instant::now() + Duration::from_secs(10));
     let new = NewToken {
         user: user.to_owned(),
+        name: String::new(),
         groups: Vec::new(),
         role: role.to_owned(),
         lifetime,
@@ -363,6 +364,7 @@ async fn a_changed_credential_lets_nobody_in() {
     for user in ["alice", "bob", "revoked"] {
         let new = NewToken {
             user: user.to_owned(),
+            name: String::new(),
             groups: Vec::new(),
             role: String::new(),
             lifetime: None,

@@ -185,6 +185,7 @@ async fn two_administrators_who_revoke_each_others_token_leave_one() {
     for user in ["ann", "ben"] {
         let new = NewToken {
             user: user.to_owned(),
+            name: String::new(),
             groups: Vec::new(),
             role: "admin".to_owned(),
             lifetime: None,
@@ -238,5 +239,53 @@ async fn an_old_page_does_not_act_as_whoever_has_logged_in_since() {
         (409, "changed")
     );
     assert_eq!(submit("bob").await.status, StatusCode::ACCEPTED);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_user_of_the_provider_gets_groups_of_libra_and_can_be_disabled() {
+    let issuer = Issuer::new(&json!({ "kty": "AKP", "alg": "ML-DSA-65", "pub": "AA" }));
+    let node = issuer
+        .node(&[Authentication::Token, Authentication::Jwt], "groups")
+        .await;
+    let admin = Caller::anonymous(Instant::now() + Duration::from_secs(60));
+    let (jwt, ann) = (
+        issuer.token("ann", &json!({ "groups": ["staff"] })),
+        ["ann".to_owned()],
+    );
+    node.service.add_members(&admin, "hr", &ann).await.unwrap();
+    assert_eq!(me(&node, &jwt).await.json["groups"], json!(["hr", "staff"]));
+
+    let headers = [
+        ("host", "libra"),
+        ("origin", "http://libra"),
+        ("content-type", "application/x-www-form-urlencoded"),
+    ];
+    let form = format!("token={jwt}");
+    let log_in = || {
+        node.client.send(crate::rest::client::request(
+            http::Method::POST,
+            "/login",
+            &headers,
+            &form,
+        ))
+    };
+    assert_eq!(log_in().await.status, StatusCode::SEE_OTHER);
+    let refusal = node
+        .service
+        .remove_members(&admin, "staff", &ann)
+        .await
+        .unwrap_err();
+    assert!(
+        refusal.message.contains("identity provider issuer"),
+        "{refusal}"
+    );
+
+    node.service
+        .disable_user(&admin, "ann", false)
+        .await
+        .unwrap();
+    me(&node, &jwt).await.assert_problem(401, "unauthenticated");
+    assert!(log_in().await.text().contains("is disabled"));
     node.stop().await;
 }

@@ -20,6 +20,7 @@ mod identity;
 mod isolated;
 mod limits;
 mod login;
+mod mcp;
 mod node;
 mod parameters;
 mod pools;

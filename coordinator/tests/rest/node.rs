@@ -114,12 +114,7 @@ impl TestNode {
             .unwrap();
         let live = LiveStatuses::default();
         let own = vec![Endpoint::parse(ENDPOINT).unwrap()];
-        let endpoints = Endpoints::new(
-            raft.handle(),
-            own,
-            config.spark.launch.master.is_some(),
-            None,
-        );
+        let endpoints = Endpoints::new(raft.handle(), own, &config, None);
         let mut service = ServiceOptions::new(NodeId(1), "libra", endpoints);
         service.config = Arc::new(config);
         let service = BackgroundService::start(
@@ -129,6 +124,7 @@ impl TestNode {
             Vec::new(),
             service,
         );
+        service.mark_started();
         let node = Self {
             client: Client::new(libra_rest::router(service.for_ports(), options)),
             service,

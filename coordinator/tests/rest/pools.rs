@@ -56,6 +56,7 @@ impl<'a> User<'a> {
         let operator = Caller::anonymous(Instant::now() + Duration::from_secs(10));
         let new = NewToken {
             user: user.to_owned(),
+            name: String::new(),
             groups: vec![group.to_owned()],
             role: role.to_owned(),
             lifetime: None,

@@ -86,6 +86,7 @@ async fn two_users_have_sessions_of_one_name() {
     let operator = Caller::anonymous(Instant::now() + Duration::from_secs(10));
     let admin = NewToken {
         user: "root".to_owned(),
+        name: String::new(),
         groups: Vec::new(),
         role: "admin".to_owned(),
         lifetime: None,

@@ -8,9 +8,10 @@ const READS: [&str; 8] = [
     "SELECT", "VALUES", "TABLE", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "LIST",
 ];
 /// First words of statements that may change tables, catalogs or files, but add nothing to the Spark session.
-const NOT_IN_SESSION: [&str; 16] = [
+const NOT_IN_SESSION: [&str; 22] = [
     "WITH", "FROM", "MAP", "REDUCE", "INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "ANALYZE",
-    "ALTER", "DROP", "COMMENT", "MSCK", "REFRESH", "LOAD",
+    "ALTER", "DROP", "COMMENT", "MSCK", "REFRESH", "LOAD", "GRANT", "REVOKE", "OPTIMIZE", "VACUUM",
+    "RESTORE", "REASSIGN",
 ];
 
 /// Whether the statement certainly changes nothing, so that it can run twice.

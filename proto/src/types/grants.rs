@@ -13,6 +13,8 @@ pub const RIGHTS: [(&str, Right); 6] = [
     ("PATH", Right::Path),
     ("CODE", Right::Code),
 ];
+/// Other words for `MODIFY`.
+const WRITES: [&str; 3] = ["INSERT", "UPDATE", "DELETE"];
 /// A grant to this name applies to all users.
 pub const EVERYONE: &str = "everyone";
 /// Spark's own catalog.
@@ -45,6 +47,9 @@ impl Right {
 
     /// Parses the name of a right, in any case.
     pub fn parse(text: &str) -> Option<Self> {
+        if WRITES.iter().any(|word| word.eq_ignore_ascii_case(text)) {
+            return Some(Self::Modify);
+        }
         let found = RIGHTS
             .iter()
             .find(|(label, _)| label.eq_ignore_ascii_case(text));
@@ -53,6 +58,16 @@ impl Right {
 }
 
 impl ObjectKind {
+    /// The rights that `GRANT ALL` gives on such an object. `OWN` and `CODE` must be granted by name.
+    pub fn all_rights(self) -> &'static [Right] {
+        match self {
+            Self::Table => &[Right::Select, Right::Modify],
+            Self::Schema | Self::Catalog => &[Right::Select, Right::Modify, Right::Create],
+            Self::Path => &[Right::Path],
+            Self::Code | Self::Unspecified => &[],
+        }
+    }
+
     /// The name of the kind in the messages to Libra's plug-in in Spark.
     pub fn label(self) -> &'static str {
         self.as_str_name().trim_start_matches("OBJECT_KIND_")
@@ -76,7 +91,7 @@ impl Grant {
         let error = |field, allowed| GrantError { field, allowed };
         let right = Right::parse(right).ok_or(error(
             "right",
-            "one of SELECT, MODIFY, CREATE, OWN, PATH and CODE",
+            "one of SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH and CODE",
         ))?;
         let (kind, name) = match right {
             Right::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
@@ -293,8 +308,10 @@ fn parse_object(text: &str, naming: Naming) -> Option<(ObjectKind, Vec<String>)>
 fn parse_name(text: &str) -> Option<Vec<String>> {
     let mut parts = vec![String::new()];
     let mut is_quoted = false;
-    for letter in text.chars() {
+    let mut letters = text.chars().peekable();
+    while let Some(letter) = letters.next() {
         match letter {
+            '`' if is_quoted && letters.next_if_eq(&'`').is_some() => parts.last_mut()?.push('`'),
             '`' => is_quoted = !is_quoted,
             '.' if !is_quoted => parts.push(String::new()),
             letter if is_quoted || !(letter.is_whitespace() || "/:".contains(letter)) => {
@@ -338,6 +355,7 @@ mod tests {
                 "CREATE ON SCHEMA spark_catalog.sales TO everyone",
             ),
             ("OWN", "CATALOG ice", "bob", "OWN ON CATALOG ice TO bob"),
+            ("insert", "a.b.`c``d`", "bob", "MODIFY ON a.b.`c``d` TO bob"),
             (
                 "PATH",
                 "PATH 's3a://Data/'",

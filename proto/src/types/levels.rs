@@ -9,8 +9,8 @@
 /// released version knows a command or a record, any change to what `apply` does with it needs a new level.
 ///
 /// - 10: the previous released version, 48bcabc.
-/// - 11 to 15: the changes that have a constant with this value.
-pub const FEATURE_LEVEL: u32 = 15;
+/// - 11 to 16: the changes that have a constant with this value.
+pub const FEATURE_LEVEL: u32 = 16;
 
 /// From this feature level on, a restore takes over the tokens of the backup.
 pub const RESTORED_TOKENS_LEVEL: u32 = 11;
@@ -39,6 +39,13 @@ pub const THRIFT_LEVEL: u32 = 14;
 
 /// From this feature level on, the registry has server groups, and sessions move for load.
 pub const SERVER_GROUPS_LEVEL: u32 = 15;
+
+/// From this feature level on, groups belong to users instead of tokens, users can be disabled, and tokens have a name
+/// and a last use.
+pub const USERS_LEVEL: u32 = 16;
+
+/// From this feature level on, statements can come through MCP, with Idempotency-Keys that Libra derives.
+pub const MCP_LEVEL: u32 = 16;
 
 /// The feature level of the oldest build that can be upgraded to this one. New registries start with this level.
 pub const OLDEST_LEVEL: u32 = 10;

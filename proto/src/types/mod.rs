@@ -20,6 +20,7 @@ mod setting;
 mod totals;
 mod transitions;
 mod upload;
+mod users;
 
 pub use address::{Address, InvalidAddress, comparable_address, is_host_name};
 pub use change::Change;
@@ -45,3 +46,4 @@ pub use servers::{
 };
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;
+pub use users::sorted_names;

@@ -150,7 +150,13 @@ impl StatementSource {
             Self::Connect => "connect",
             Self::Flight => "flight",
             Self::Thrift => "thrift",
+            Self::Mcp => "mcp",
         }
+    }
+
+    /// How many rows of a result are kept for this interface, unless `results.max-rows` is lower. A model cannot read many.
+    pub fn max_rows(self) -> Option<u64> {
+        (self == Self::Mcp).then_some(10_000)
     }
 }
 

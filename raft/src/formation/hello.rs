@@ -99,6 +99,7 @@ impl Inner {
             leader: Some(self.leader_to_wire()),
             membership: Some(membership),
             refused: refusal(me, request),
+            applied_index: self.shared.view(crate::registry::Registry::applied_index),
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a proposal returns only after this node has applied the command, and every wait has a timeout.
 
+mod all_nodes;
 mod leader_contact;
 mod leadership;
 mod members;

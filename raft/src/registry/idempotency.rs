@@ -1,14 +1,22 @@
 //! Finds the statement, batch or session that was created with an Idempotency-Key.
+//!
+//! An agent sends no key, so Libra derives one from its call. The agent may mean the same call again later, so such a key
+//! is released: ten minutes after its statement has ended, or at once if that has certainly written nothing.
 
-use libra_proto::registry::{BatchRecord, StatementRecord};
-use libra_proto::types::{BatchId, JobId};
+use std::sync::Arc;
 
+use libra_proto::registry::{BatchRecord, StatementRecord, StatementSource};
+use libra_proto::types::{BatchId, JobId, MCP_LEVEL};
+
+use super::indexes::Target;
 use super::records::{PastKey, Submission};
 use super::state::Registry;
 
 /// Maximum number of Idempotency-Keys of removed statements and batches. A million keys take about 100 MB. If there are more, the
 /// oldest ones are removed.
 const MAX_PAST_KEYS: usize = 1_000_000;
+/// How long a derived key holds after the end of its statement, in milliseconds.
+const DERIVED_KEY_MS: u64 = 600_000;
 /// How long Idempotency-Keys of removed statements and batches are kept by default, in milliseconds: one day.
 const DEFAULT_KEY_RETENTION_MS: u64 = 86_400_000;
 
@@ -33,10 +41,46 @@ impl Registry {
         Ok(Some(at.1))
     }
 
+    /// Whether a derived key still stands for an earlier statement.
+    pub(super) fn holds_derived_key(&self, key: &str, now_ms: u64) -> bool {
+        let is_recent = |ended_at_ms: u64| now_ms < ended_at_ms.saturating_add(DERIVED_KEY_MS);
+        match self.statement_with_key(key) {
+            Some(it) => {
+                !it.state().has_ended()
+                    || is_recent(it.completed_at_ms) && !it.has_written_nothing()
+            }
+            None => {
+                let past = self.index.past_keys.get(&PastKey::of(key, &[]).key_hash);
+                past.is_some_and(|(ended_at_ms, _)| is_recent(*ended_at_ms))
+            }
+        }
+    }
+
+    /// Frees a key for a new statement. Returns the statement that has lost it, if the registry still has that.
+    pub(super) fn release_key(&mut self, key: &str) -> Option<Arc<StatementRecord>> {
+        if let Some(at) = self.index.past_keys.remove(&PastKey::of(key, &[]).key_hash) {
+            self.records.past_keys.remove(&at);
+        }
+        let job = JobId(self.statement_with_key(key)?.job);
+        self.index.idempotency.remove(key);
+        let statement = self.records.statements.get_mut(&job)?;
+        Arc::make_mut(statement).idempotency_key.clear();
+        Some(Arc::clone(statement))
+    }
+
+    fn statement_with_key(&self, key: &str) -> Option<&Arc<StatementRecord>> {
+        match self.index.idempotency.get(key)? {
+            Target::Statement(job) => self.records.statements.get(job),
+            Target::Session(_) | Target::Batch(_) => None,
+        }
+    }
+
     /// Keeps the Idempotency-Key of a statement that is being removed. Keys of queries are not kept, because it is
     /// harmless to run a query again.
     pub(super) fn keep_key(&mut self, statement: &StatementRecord) {
-        if statement.idempotency_key.is_empty() || statement.only_reads {
+        let is_released =
+            statement.source() == StatementSource::Mcp && statement.has_written_nothing();
+        if statement.idempotency_key.is_empty() || statement.only_reads || is_released {
             return;
         }
         let key = PastKey::of(&statement.idempotency_key, &statement.idempotency_body_hash);
@@ -66,6 +110,7 @@ impl Registry {
         let settings = self.records.settings.unwrap_or_default();
         let kept_ms = match settings.key_retention_ms {
             0 => DEFAULT_KEY_RETENTION_MS,
+            kept_ms if self.feature_level() >= MCP_LEVEL => kept_ms.max(DERIVED_KEY_MS),
             kept_ms => kept_ms,
         };
         loop {

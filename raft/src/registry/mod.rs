@@ -33,6 +33,8 @@ mod snapshot;
 mod state;
 mod statement_limits;
 mod update;
+mod users;
+mod users_upgrade;
 mod waiting;
 
 #[cfg(any(test, feature = "simulation"))]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     ChosenSettings, CleanupRecord, Grant, GrantRecord, Incarnation, Mode, PoolRecord,
-    SessionRecord, SessionStateRecord, Settings, StatementRecord, TokenRecord, UserRecord,
+    SessionRecord, SessionStateRecord, Settings, StatementRecord, TokenRecord,
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
@@ -114,15 +114,6 @@ impl Registry {
     /// Whether the right was granted, or is known to be missing.
     pub fn has_grant_record(&self, grant: &Grant) -> bool {
         self.records.grants.contains_key(&grant.text())
-    }
-
-    /// The users who have sent statements, with their groups.
-    pub fn users(&self) -> impl Iterator<Item = &UserRecord> {
-        self.records.users.values()
-    }
-
-    pub fn user(&self, name: &str) -> Option<&UserRecord> {
-        self.records.users.get(name)
     }
 
     /// Registry time and log index of the last change of settings, pools, grants or users.

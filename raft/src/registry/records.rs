@@ -60,7 +60,6 @@ pub(super) struct Records {
     pub(super) tokens: BTreeMap<String, TokenRecord>,
     /// Granted and missing rights, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
-    /// The users who have sent statements.
     pub(super) users: BTreeMap<String, UserRecord>,
     /// Fixed and launched Spark servers, by id.
     pub(super) servers: BTreeMap<String, ServerRecord>,

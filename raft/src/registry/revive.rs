@@ -10,15 +10,18 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, BatchState, CleanupRecord, Incarnation, Rejection, RejectionCode, Restored,
     ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset, SessionState,
-    Settings, StatementRecord, StatementState, TokenRecord, Unreachable,
+    Settings, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
 };
-use libra_proto::types::{BatchId, DEFAULT_GROUP, ErrorClass, JobId, parked_endpoint};
+use libra_proto::types::{
+    BatchId, DEFAULT_GROUP, ErrorClass, JobId, USERS_LEVEL, parked_endpoint, sorted_names,
+};
 use uuid::Uuid;
 
 use super::error::reject;
 use super::lost_state;
 use super::placement::{Load, place};
 use super::records::{MAX_RESETS, RESTORED_TOKENS_LEVEL, Records, has_ended};
+use super::users_upgrade::take_over_groups;
 
 /// Sessions restored from a backup give this as the reason for their reset.
 const RESTORE_REASON: &str = "restored from a backup";
@@ -41,9 +44,12 @@ pub(super) struct Plan<'a> {
 /// records that the new cluster had before the restore.
 pub(super) fn revive(
     present: &Records,
-    backup: Records,
+    mut backup: Records,
     plan: &Plan,
 ) -> Result<(Records, Restored), Rejection> {
+    if backup.feature_level < USERS_LEVEL && present.feature_level >= USERS_LEVEL {
+        take_over_groups(&mut backup, plan.now);
+    }
     let mut summary = Restored {
         sessions: backup.sessions.len() as u64,
         statements: backup.statements.len() as u64,
@@ -94,7 +100,7 @@ pub(super) fn revive(
         },
         pools: backup.pools,
         grants: backup.grants,
-        users: backup.users,
+        users: users(present, backup.users),
         tokens: tokens(present, backup.tokens),
         sessions,
         servers,
@@ -112,6 +118,26 @@ pub(super) fn revive(
         ..present.clone()
     };
     Ok((records, summary))
+}
+
+/// Returns the users of the backup and those of the new cluster, with the groups of both. A user who is disabled in
+/// either of them stays disabled.
+fn users(
+    present: &Records,
+    mut users: BTreeMap<String, UserRecord>,
+) -> BTreeMap<String, UserRecord> {
+    if present.feature_level < USERS_LEVEL {
+        return users;
+    }
+    for (name, new) in &present.users {
+        let user = users.entry(name.clone()).or_insert_with(|| new.clone());
+        user.own_groups = sorted_names(user.own_groups.iter().chain(&new.own_groups));
+        if new.is_disabled() {
+            user.disabled_at_ms = new.disabled_at_ms;
+            user.disabled_by.clone_from(&new.disabled_by);
+        }
+    }
+    users
 }
 
 /// Returns the tokens of the new cluster and those of the backup. The new cluster's tokens stay, because its operator

@@ -59,6 +59,7 @@ pub struct SparkBuilder {
     confs: Vec<(String, String)>,
     class_path: Vec<PathBuf>,
     java_home: Option<PathBuf>,
+    token: Option<String>,
     runs_python: bool,
     has_plugin: bool,
     is_thrift_server: bool,
@@ -127,6 +128,13 @@ impl SparkBuilder {
     #[must_use]
     pub fn runs_python(mut self) -> Self {
         self.runs_python = true;
+        self
+    }
+
+    /// Gives the server the token of its port, in the environment.
+    #[must_use]
+    pub fn token(mut self, token: &str) -> Self {
+        self.token = Some(token.to_owned());
         self
     }
 
@@ -239,6 +247,7 @@ impl SparkServer {
             confs: Vec::new(),
             class_path: Vec::new(),
             java_home: None,
+            token: None,
             runs_python: false,
             has_plugin: false,
             is_thrift_server: false,
@@ -333,6 +342,9 @@ impl SparkServer {
             .args(["--master", &self.builder.master]);
         if let Some(home) = &self.builder.java_home {
             command.env("JAVA_HOME", home);
+        }
+        if let Some(token) = &self.builder.token {
+            command.env("SPARK_CONNECT_AUTHENTICATE_TOKEN", token);
         }
         if self.builder.runs_python {
             command.env("PYSPARK_PYTHON", python()?);

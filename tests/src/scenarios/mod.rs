@@ -6,6 +6,7 @@
 //! **Invariant:** only the report decides the verdict. A scenario that ends with an error does not pass.
 
 mod applications;
+mod balancer;
 pub mod batches;
 mod cancel;
 mod cluster;
@@ -14,6 +15,7 @@ mod connect;
 mod kill;
 mod lake;
 mod lost_servers;
+mod mcp;
 pub mod preemption;
 mod server_groups;
 mod steps;
@@ -46,6 +48,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<kill::Kill>("kill"),
     entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),
+    entry::<mcp::Mcp>("mcp"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
     entry::<server_groups::ServerGroups>("server-groups"),

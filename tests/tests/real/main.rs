@@ -12,6 +12,7 @@ mod isolated;
 mod lake;
 mod livy;
 mod lost_server;
+mod mcp;
 mod pools;
 mod profile;
 mod proto_descriptors;

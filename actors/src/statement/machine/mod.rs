@@ -186,9 +186,9 @@ impl Machine {
         match failure {
             Failure::Statement(error) => finish(End::Failed(error)),
             Failure::Canceled(stopped) => self.canceled(stopped),
-            Failure::NotFound => self.not_found(),
+            Failure::NotFound => self.not_found(now),
             Failure::Abandoned => finish(self.end_of_forgotten()),
-            Failure::Sealed => finish(self.requested_end().unwrap_or_else(forgotten)),
+            Failure::Sealed => finish(self.requested_end_of_missing(now).unwrap_or_else(forgotten)),
             Failure::AlreadyThere => {
                 self.on_answer();
                 self.wait(false)
@@ -201,9 +201,13 @@ impl Machine {
                 self.unconfirmed = true;
                 Action::ConfirmEpoch
             }
-            Failure::PositionLost => stop_in_spark(self.requested_end().unwrap_or_else(|| {
-                lost("Spark no longer has the part of the result that is missing here")
-            })),
+            Failure::PositionLost => stop_in_spark(
+                self.requested_end()
+                    .filter(|_| self.only_reads)
+                    .unwrap_or_else(|| {
+                        lost("Spark no longer has the part of the result that is missing here")
+                    }),
+            ),
             Failure::NotStored(cause) => Action::Leave { cause },
             Failure::Damaged(cause) => stop_in_spark(lost(&cause)),
             Failure::Refused => {
@@ -313,9 +317,9 @@ impl Machine {
         stop_in_spark(unknown(why))
     }
 
-    fn not_found(&mut self) -> Action {
+    fn not_found(&mut self, now: Now) -> Action {
         self.on_answer();
-        match self.requested_end() {
+        match self.requested_end_of_missing(now) {
             Some(end) => self.poison(end),
             None if self.remembers_operations => Action::AskStatus,
             None => finish(forgotten()),
@@ -343,7 +347,7 @@ impl Machine {
                 "the statement failed in Spark, which no longer has its error",
             )),
             KnownStatus::Cancelled(stopped) => self.canceled(stopped),
-            KnownStatus::Unknown => match self.requested_end() {
+            KnownStatus::Unknown => match self.requested_end_of_missing(now) {
                 Some(end) => self.poison(end),
                 None if self.may_send_again(now) => self.execute(),
                 None => self.poison(forgotten()),
@@ -365,6 +369,13 @@ impl Machine {
 
     fn requested_end(&self) -> Option<End> {
         self.intents.any().then_some(End::Cancelled)
+    }
+
+    /// Like [`Self::requested_end`], for an operation that Spark does not have. `cancelled` says that nothing was written,
+    /// so a write needs the same proof as for sending it again.
+    fn requested_end_of_missing(&self, now: Now) -> Option<End> {
+        self.requested_end()
+            .filter(|_| self.only_reads || self.may_send_again(now))
     }
 
     /// How a statement ends if Spark no longer knows its operation. The operation may have run completely.

@@ -258,6 +258,30 @@ fn poisoning_a_statement_that_arrived_late_attaches_to_it() {
 }
 
 #[test]
+fn a_write_that_spark_may_have_forgotten_does_not_end_as_cancelled() {
+    for (seen, now) in [
+        (true, at(1)),
+        (false, at(Limits::default().resend_within_ms)),
+    ] {
+        let mut machine = machine(RecoveryState { seen, ..RECOVERED });
+        machine.set_intents(CANCEL);
+        machine.on(Event::Begin, now);
+        assert_eq!(
+            machine.on(Event::Failed(Failure::NotFound), now),
+            Action::AskStatus
+        );
+        assert_eq!(
+            machine.on(Event::Status(KnownStatus::Unknown), now),
+            Action::Poison
+        );
+        assert_eq!(
+            class_of(&machine.on(Event::Poisoned, now)),
+            "LIBRA_OUTCOME_UNKNOWN"
+        );
+    }
+}
+
+#[test]
 fn a_result_that_completed_wins_over_a_cancel() {
     let mut machine = machine(FRESH);
     machine.on(Event::Begin, at(0));
@@ -453,8 +477,9 @@ fn disconnected_is_not_reattached_before_the_epoch_is_confirmed() {
 
 /// A crash can leave a poisoned id behind. Then Spark has responses of the poison, not of the statement.
 #[test]
-fn a_lost_position_of_a_cancelled_statement_ends_it_cancelled() {
+fn a_lost_position_of_a_cancelled_query_ends_it_cancelled() {
     let mut machine = machine(RecoveryState {
+        only_reads: true,
         seen: true,
         ..RECOVERED
     });

@@ -55,6 +55,12 @@ pub(super) enum AdminError {
         action: String,
         missing_field: &'static str,
     },
+    /// Only a part of the command was carried out.
+    #[error("cannot {action} completely:\n  {}", failures.join("\n  "))]
+    Partial {
+        action: String,
+        failures: Vec<String>,
+    },
     /// The user did not confirm the command.
     #[error("not confirmed: nothing was changed")]
     Declined,
@@ -146,6 +152,7 @@ impl AdminError {
                  command again, which is safe; --timeout sets a longer limit"
             }
             Self::Refused { status, .. } => return explain(status).next,
+            Self::Partial { .. } => "remove the cause, and run the command again",
             Self::NoTerminal { .. } => "add --yes to confirm",
             Self::Arguments { next, .. } => next,
             Self::Exists { .. } => "choose another name, or replace it with --force",

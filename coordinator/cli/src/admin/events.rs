@@ -402,6 +402,12 @@ impl EventView {
                 it.id, it.user, it.created_by
             ),
             Kind::TokenRevoked(it) => format!("token {} of {} was revoked", it.id, it.user),
+            Kind::GroupChanged(it) => {
+                let verb = if it.removed { "left" } else { "joined" };
+                format!("{} {verb} the group {}", it.users.join(", "), it.group)
+            }
+            Kind::UserChanged(it) if it.disabled => format!("user {} was disabled", it.user),
+            Kind::UserChanged(it) => format!("user {} was enabled", it.user),
             Kind::GrantsChanged(it) => {
                 let how = if it.revoked { "revoked" } else { "granted" };
                 format!("{how}: {}", it.grants.join("; "))

@@ -24,6 +24,7 @@ mod events;
 #[cfg(test)]
 mod every_call_tests;
 mod explain;
+mod groups;
 mod locks;
 mod nodes;
 mod pools;
@@ -33,6 +34,7 @@ mod sessions;
 mod settings;
 mod statements;
 mod tokens;
+mod users;
 
 use std::time::Duration;
 
@@ -46,7 +48,6 @@ use crate::token::TokenArguments;
 use arguments::WatchArguments;
 use client::{Client, Security};
 use error::AdminError;
-pub use settings::settings_set_command;
 
 const ABOUT_EXIT_CODES: &str = "\
 Exit codes:
@@ -90,15 +91,14 @@ struct ConnectionArguments {
         default_value = "127.0.0.1:9090"
     )]
     endpoint: Vec<Address>,
-    /// How long to wait for an answer, such as 30s or 2m; during a backup, for more data.
+    /// How long to wait for an answer, such as 30s or 2m; during a backup, for more data [default: 30s; hand-over: 10m].
     #[arg(
         long,
         global = true,
         value_name = "TIME",
-        default_value = "30s",
         value_parser = length
     )]
-    timeout: Duration,
+    timeout: Option<Duration>,
     /// The output format: tables for people, JSON or YAML for programs.
     #[arg(long, short, global = true, value_enum, default_value = "table")]
     output: OutputFormat,
@@ -151,6 +151,12 @@ enum AdminCommand {
     /// The settings of the cluster: list, set, reset.
     #[command(subcommand, arg_required_else_help = true)]
     Settings(settings::SettingsCommand),
+    /// The users: list, show, disable, enable, hand-over.
+    #[command(subcommand, arg_required_else_help = true)]
+    Users(users::UsersCommand),
+    /// The groups of users: list, add, remove.
+    #[command(subcommand, arg_required_else_help = true)]
+    Groups(groups::GroupsCommand),
     /// The tokens: list, create, revoke.
     #[command(subcommand, arg_required_else_help = true)]
     Tokens(tokens::TokensCommand),
@@ -166,7 +172,7 @@ enum AdminCommand {
     Events(events::EventsArguments),
     /// Writes a consistent backup of the registry to a file.
     ///
-    /// The file contains sessions, statements, pools and settings, but not the rows of results. A
+    /// The file contains sessions, statements, pools, users, groups and settings, but not the rows of results. A
     /// backup that fails leaves no file.
     Backup(backup::BackupArguments),
     /// Restores a backup into a new cluster that has not accepted any statement yet.
@@ -179,7 +185,7 @@ enum AdminCommand {
     ///
     /// It checks nodes, quorum, leader, replication lag, leases, disk space and sync times, clocks,
     /// versions, Spark endpoints, server groups, the plug-in, the promises and locks of tables, differing
-    /// settings, and limits that are nearly reached.
+    /// settings, and limits that are nearly reached or can be avoided.
     ///
     /// Exit codes: 0 no problems, 1 problems found, 2 the check failed.
     Doctor(DoctorArguments),
@@ -207,7 +213,11 @@ pub(super) async fn admin(arguments: AdminArguments) -> Result<(), Failure> {
         return certificates::certificates(&sink, command).map_err(Failure::from);
     }
     let security = Security::new(&connection.token.credential()?);
-    let mut client = Client::new(connection.endpoint, connection.timeout, security);
+    let timeout = connection.timeout.unwrap_or(match command {
+        AdminCommand::Users(users::UsersCommand::HandOver { .. }) => Duration::from_secs(600),
+        _ => Duration::from_secs(30),
+    });
+    let mut client = Client::new(connection.endpoint, timeout, security);
     if let AdminCommand::Doctor(arguments) = command {
         let every = arguments.watch.every;
         return doctor::doctor(&mut client, &sink, &arguments.ignore, every).await;
@@ -235,6 +245,8 @@ async fn dispatch(
         AdminCommand::Endpoints(command) => endpoints::endpoints(client, sink, command).await,
         AdminCommand::Locks(command) => locks::locks(client, sink, command).await,
         AdminCommand::Settings(command) => settings::settings(client, sink, command).await,
+        AdminCommand::Users(command) => users::users(client, sink, command).await,
+        AdminCommand::Groups(command) => groups::groups(client, sink, command).await,
         AdminCommand::Tokens(command) => tokens::tokens(client, sink, command).await,
         AdminCommand::Rights(command) => rights::rights(client, sink, command).await,
         AdminCommand::Snapshot(arguments) => nodes::snapshot(client, sink, arguments).await,

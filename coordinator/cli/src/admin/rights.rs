@@ -61,7 +61,7 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(super) struct ObjectArguments {
-    /// SELECT, MODIFY, CREATE, OWN, PATH or CODE; several are separated by commas.
+    /// SELECT, MODIFY (or INSERT, UPDATE, DELETE), CREATE, OWN, PATH, CODE or ALL; several are separated by commas.
     #[arg(value_name = "RIGHT")]
     rights: String,
     /// The object: `schema.table`, `SCHEMA name`, `CATALOG name` or a path; nothing for CODE.

@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use clap::Subcommand;
+use libra_doctor::{SESSION_MODE, setting_name};
 use libra_proto::admin::{
     ChangeSettingsRequest, ListSettingsRequest, ListSettingsResponse, Setting, SettingChange,
 };
@@ -132,36 +133,13 @@ impl Printable for ListSettingsResponse {
     }
 }
 
-/// The only setting that no command can change.
-const SESSION_MODE: &str = "session.mode";
-
-/// Returns the name of a setting, given its key in the configuration file: `session.max-sessions` for
-/// `libra.session.max-sessions`.
-pub(super) fn name_of(key: &str) -> &str {
-    let name = key.strip_prefix("libra.");
-    name.or_else(|| key.strip_prefix("spark.config."))
-        .unwrap_or(key)
-}
-
 /// Whether the typed `name` refers to `setting`. Like the server, accepts kebab, camel and snake case.
 pub(super) fn refers_to(name: &str, setting: &str) -> bool {
     let plain = |text: &str| {
         let letters = text.chars().filter(|c| !matches!(c, '-' | '_'));
         letters.collect::<String>().to_ascii_lowercase()
     };
-    plain(name_of(name)) == plain(setting)
-}
-
-/// The `libra admin settings set` command that applies the values of a node's file to the cluster. `settings` contains
-/// names and values. `None` if no command can change these settings.
-pub fn settings_set_command<'a>(
-    settings: impl Iterator<Item = (&'a str, &'a str)>,
-) -> Option<String> {
-    let settings = settings.filter(|(name, _)| *name != SESSION_MODE);
-    let pairs: Vec<String> = settings
-        .map(|(name, file)| format!(" {name} {file}"))
-        .collect();
-    (!pairs.is_empty()).then(|| format!("libra admin settings set{}", pairs.concat()))
+    plain(setting_name(name)) == plain(setting)
 }
 
 #[cfg(test)]
@@ -203,15 +181,5 @@ mod tests {
             "spark.scheduler.mode"
         ));
         assert!(!refers_to("session.mode", "session.max-sessions"));
-    }
-
-    #[test]
-    fn the_mode_is_changed_by_no_command() {
-        let differing = [("session.mode", "ISOLATED"), ("scheduler.slots", "20")];
-        assert_eq!(
-            settings_set_command(differing.into_iter()).as_deref(),
-            Some("libra admin settings set scheduler.slots 20")
-        );
-        assert_eq!(settings_set_command(differing[..1].iter().copied()), None);
     }
 }

@@ -7,7 +7,6 @@ use clap::{Args, Subcommand, ValueEnum};
 use libra_proto::admin::{
     CreateTokenRequest, ListTokensRequest, ListTokensResponse, RevokeTokenRequest, Token,
 };
-use libra_proto::json::rfc3339;
 use serde::Serialize;
 
 use super::arguments::{SureArguments, WatchArguments};
@@ -15,7 +14,7 @@ use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
 use crate::now_ms;
-use crate::output::{Cell, Change, Page, Printable, Sink, or_empty, watch};
+use crate::output::{Cell, Change, Page, Printable, Sink, age, utc_time, watch};
 use crate::time::lifetime;
 
 #[derive(Debug, Subcommand)]
@@ -24,7 +23,7 @@ pub(super) enum TokensCommand {
     List(WatchArguments),
     /// Creates a token, and prints it as the last word of the output. It cannot be shown again.
     #[command(
-        after_help = "Example: libra admin tokens create --user alice --group analysts --expires 30d"
+        after_help = "Example: libra admin tokens create --user alice --name laptop --group analysts --expires 30d"
     )]
     Create(CreateArguments),
     /// Revokes a token. When the command ends, no node accepts the token any more.
@@ -42,7 +41,10 @@ pub(super) struct CreateArguments {
     /// The user who sends requests with the token.
     #[arg(long, value_name = "NAME")]
     user: String,
-    /// A group of the user; may be given several times.
+    /// What the token is for, such as `laptop` or `superset`.
+    #[arg(long, value_name = "TEXT")]
+    name: Option<String>,
+    /// Adds the user to this group, with all their tokens; may be given several times.
     #[arg(long, value_name = "NAME")]
     group: Vec<String>,
     /// A role for this token, beside the roles that libra.security.roles gives to the user.
@@ -85,6 +87,7 @@ pub(super) async fn tokens(
             let lifetime = arguments.expires.unwrap_or_default().as_millis();
             let request = CreateTokenRequest {
                 user: arguments.user,
+                name: arguments.name.unwrap_or_default(),
                 groups: arguments.group,
                 role: arguments
                     .role
@@ -134,36 +137,58 @@ impl Printable for Created {
         } else {
             Page::default()
         };
+        let page = match self.token.groups.join(", ").as_str() {
+            "" => page,
+            groups => page.line(format!("groups of {user}: {groups}")),
+        };
         page.line(line).line(&self.secret)
     }
 }
 
 impl Printable for ListTokensResponse {
-    fn page(&self, _now: DateTime<Utc>) -> Page {
-        let row = |token: &Token| {
-            vec![
-                ("TOKEN", Cell::key(&token.id)),
-                ("USER", Cell::text(&token.user)),
-                ("STATE", Cell::key(state(token))),
-                ("ROLE", Cell::text(&token.role)),
-                ("GROUPS", Cell::text(token.groups.join(", "))),
-                (
-                    "CREATED",
-                    Cell::text(or_empty(rfc3339(token.created_at_ms))),
-                ),
-                ("BY", Cell::text(&token.created_by).optional()),
-                (
-                    "EXPIRES",
-                    Cell::text(or_empty(rfc3339(token.expires_at_ms))),
-                ),
-            ]
-        };
-        Page::default().grid("no tokens", self.tokens.iter().map(row))
+    fn page(&self, now: DateTime<Utc>) -> Page {
+        with_tokens(Page::default(), &self.tokens, now)
     }
 }
 
-fn state(token: &Token) -> &'static str {
-    if token.revoked_at_ms != 0 {
+/// Adds a table of tokens.
+pub(super) fn with_tokens(page: Page, tokens: &[Token], now: DateTime<Utc>) -> Page {
+    let row = |token: &Token| {
+        let withheld = token.withheld_groups.iter().map(|it| format!("not {it}"));
+        let groups: Vec<_> = token.groups.iter().cloned().chain(withheld).collect();
+        vec![
+            ("TOKEN", Cell::key(&token.id)),
+            ("USER", Cell::text(&token.user)),
+            ("NAME", Cell::text(&token.name)),
+            ("STATE", Cell::key(state(token))),
+            ("ROLE", Cell::text(&token.role)),
+            ("GROUPS", Cell::text(groups.join(", "))),
+            ("LAST USED", Cell::text(ago(token.last_used_at_ms, now))),
+            (
+                "CREATED",
+                Cell::text(utc_time(token.created_at_ms)).optional(),
+            ),
+            ("BY", Cell::text(&token.created_by).optional()),
+            ("EXPIRES", Cell::text(utc_time(token.expires_at_ms))),
+        ]
+    };
+    page.grid("no tokens", tokens.iter().map(row))
+}
+
+/// Such as `4m 7s ago`; empty for 0.
+pub(super) fn ago(at_ms: u64, now: DateTime<Utc>) -> String {
+    if at_ms == 0 {
+        String::new()
+    } else {
+        format!("{} ago", age(at_ms, now))
+    }
+}
+
+fn state(token: &Token) -> &str {
+    // Nodes of the version before send no state.
+    if !token.state.is_empty() {
+        &token.state
+    } else if token.revoked_at_ms != 0 {
         "revoked"
     } else if token.expires_at_ms != 0 && token.expires_at_ms <= now_ms() {
         "expired"

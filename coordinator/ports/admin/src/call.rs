@@ -90,6 +90,7 @@ impl Call {
                 .as_ref()
                 .map(AsciiMetadataValue::as_encoded_bytes),
             certificate: certificate.clone(),
+            resource: None,
         };
         let access = front.access(operation, &client, credentials).await;
         let caller = role.caller(&access);

@@ -133,6 +133,14 @@ calls! {
         here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse;
         here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse;
         here changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
+        here changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse;
+        here reads Observer list_users(ListUsersRequest) -> ListUsersResponse;
+        here reads User get_user(GetUserRequest) -> GetUserResponse;
+        here changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse;
+        here changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse;
+        here changes Admin hand_over(HandOverRequest) -> HandOverResponse;
+        here reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse;
+        here changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;
         here reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;
         here changes Admin change_grants(ChangeGrantsRequest) -> ChangeGrantsResponse;
         here reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse;
@@ -146,15 +154,6 @@ calls! {
         let call = self.call("Admin/cluster_status", RequiredRole::User, DEFAULT_TIMEOUT, &request).await?;
         let work = self.cluster_status(&call, request.into_inner());
         Ok(Response::new(call.run(false, work).await?))
-    }
-
-    async fn revoke_token(
-        &self,
-        request: Request<RevokeTokenRequest>,
-    ) -> Result<Response<RevokeTokenResponse>, Status> {
-        let call = self.call("Admin/revoke_token", RequiredRole::Admin, DEFAULT_TIMEOUT, &request).await?;
-        let work = Box::pin(self.revoke_token(&call, request.into_inner()));
-        Ok(Response::new(call.run(true, work).await?))
     }
 
     type WatchEventsStream = ResponseStream<WatchEventsResponse>;

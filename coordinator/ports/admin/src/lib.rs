@@ -14,6 +14,7 @@ mod health;
 mod requests;
 mod responses;
 mod server_groups;
+mod users;
 
 pub use call::HOPS;
 pub use health::{report_not_ready, serve_health};

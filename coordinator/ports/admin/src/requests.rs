@@ -1,7 +1,6 @@
 //! Converts the requests of the operators' API to calls of the service.
 
 use std::str::FromStr;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use libra_front::Failure;
@@ -12,11 +11,10 @@ use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
 use libra_proto::types::{InvalidId, NodeId};
 use libra_service::{
-    Allowed, Caller, EventFilter, GrantFilter, NewToken, PoolChange, ServiceError, SessionFilter,
-    StatementFilter, parse_grant,
+    Allowed, Caller, EventFilter, GrantFilter, PoolChange, ServiceError, SessionFilter,
+    StatementFilter, parse_grants,
 };
-use tokio::time::{Instant, sleep};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::call::Call;
 use super::forward::Client;
@@ -27,8 +25,6 @@ const MAX_PAGE_SIZE: usize = 1_000;
 /// Maximum number of statements that one call cancels, if the request sets no limit.
 const DEFAULT_CANCEL_LIMIT: usize = 1_000;
 const MAX_CANCEL_LIMIT: usize = 10_000;
-/// Pause between two requests that ask another node how far it has applied the log.
-const APPLIED_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn invalid(field: &str, value: impl ToString, allowed: impl Into<Allowed>) -> Failure {
     ServiceError::invalid(field, value.to_string(), allowed).into()
@@ -493,74 +489,6 @@ impl AdminService {
         Ok(ReleaseLocksResponse { changed })
     }
 
-    pub(super) async fn list_tokens(
-        &self,
-        caller: &Caller,
-        ListTokensRequest {}: ListTokensRequest,
-    ) -> Result<ListTokensResponse, Failure> {
-        let tokens = self.service.tokens(caller).await?;
-        let tokens = tokens.into_iter().map(responses::token).collect();
-        Ok(ListTokensResponse { tokens })
-    }
-
-    pub(super) async fn create_token(
-        &self,
-        caller: &Caller,
-        request: CreateTokenRequest,
-    ) -> Result<CreateTokenResponse, Failure> {
-        let lifetime = Duration::from_millis(request.lifetime_ms);
-        let new = NewToken {
-            user: request.user,
-            groups: request.groups,
-            role: request.role,
-            lifetime: Some(lifetime).filter(|lifetime| !lifetime.is_zero()),
-        };
-        let (secret, token) = self.service.create_token(caller, new).await?;
-        let token = Some(responses::token(token));
-        Ok(CreateTokenResponse {
-            token,
-            secret,
-            protects_nothing: !self.service.requires_authentication(),
-        })
-    }
-
-    /// Revokes a token, and responds when no node accepts the token any more.
-    pub(super) async fn revoke_token(
-        &self,
-        call: &Call,
-        request: RevokeTokenRequest,
-    ) -> Result<RevokeTokenResponse, Failure> {
-        let revoking = self.service.revoke_token(call.caller(), &request.id);
-        let (changed, index) = revoking.await?;
-        let others = self.peers.others();
-        let others = others
-            .iter()
-            .map(|node| self.until_applied(call, node.node_id, index));
-        futures::future::join_all(others).await;
-        Ok(RevokeTokenResponse { changed })
-    }
-
-    /// Waits until another node has applied the log up to `index`. Gives up after the response timeout for calls
-    /// between nodes. A node that does not respond within this time has also lost contact with the leader, and so
-    /// accepts no tokens at all.
-    async fn until_applied(&self, call: &Call, node: NodeId, index: u64) {
-        let until = Instant::now() + self.peers.response_timeout();
-        while Instant::now() < until {
-            let request = ClusterStatusRequest {
-                local: true,
-                ..ClusterStatusRequest::default()
-            };
-            let send =
-                |mut client: Client, message| async move { client.cluster_status(message).await };
-            match self.forward(call, node, request, send).await {
-                Ok(status) if status.applied_index >= index => return,
-                // The caller has revoked their own token, and the other node already refuses it.
-                Err(Failure::Status(status)) if status.code() == Code::Unauthenticated => return,
-                Ok(_) | Err(_) => sleep(APPLIED_POLL_INTERVAL).await,
-            }
-        }
-    }
-
     pub(super) async fn list_grants(
         &self,
         caller: &Caller,
@@ -584,7 +512,7 @@ impl AdminService {
         let mut grants = Vec::new();
         for right in &request.rights {
             for to in &request.to {
-                grants.push(parse_grant(right, &request.on, to, Naming::Sql)?);
+                grants.extend(parse_grants(right, &request.on, to, Naming::Sql)?);
             }
         }
         let change = match request.revoke {

@@ -2,7 +2,7 @@
 
 use libra_proto::admin::{
     CancelledStatement, Grant, Pool, SchedulingMode, Session, SessionReset, Statement,
-    StatementError, StatementResult, StatementState, Token,
+    StatementError, StatementResult, StatementState,
 };
 use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
@@ -165,18 +165,5 @@ pub(super) fn pool(snapshot: PoolSnapshot) -> Pool {
         queued: snapshot.load.queued,
         running: snapshot.load.running,
         name: record.name,
-    }
-}
-
-pub(super) fn token(record: registry::TokenRecord) -> Token {
-    Token {
-        id: record.id,
-        user: record.user,
-        groups: record.groups,
-        role: record.role,
-        created_at_ms: record.created_at_ms,
-        expires_at_ms: record.expires_at_ms,
-        revoked_at_ms: record.revoked_at_ms,
-        created_by: record.created_by,
     }
 }

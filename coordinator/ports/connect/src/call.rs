@@ -118,6 +118,7 @@ impl Connect {
         let credentials = Credentials {
             authorization: authorization.map(HeaderValue::as_bytes),
             certificate: peer.user(),
+            resource: None,
         };
         let path = parts.uri.path();
         let access = self.front.access(path, &peer, credentials).await;

@@ -111,6 +111,7 @@ impl Flight {
         let credentials = Credentials {
             authorization,
             certificate: peer.user(),
+            resource: None,
         };
         let path = request.uri.path();
         let access = self.front.access(path, &peer, credentials).await;

@@ -92,10 +92,9 @@ impl Access {
         self.identity().is_some_and(|it| it.has_expired)
     }
 
-    /// Whether the credential was revoked after the request arrived.
-    pub fn is_revoked(&self) -> bool {
-        let is_revoked = |it| self.inner.front.service.is_revoked(it);
-        self.identity().is_some_and(is_revoked)
+    /// The error for the client if the credential was revoked, or its user disabled, after the request arrived.
+    pub fn revocation(&self) -> Option<ServiceError> {
+        self.inner.front.service.revocation(self.identity()?)
     }
 
     /// Whether the statement was submitted with the credential of this request.

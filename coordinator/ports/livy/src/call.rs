@@ -158,6 +158,7 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
         let credentials = Credentials {
             authorization: authorization.filter(|it| !is_from_page || bearer_token(it).is_some()),
             certificate: peer.user().filter(|_| !is_from_page),
+            resource: None,
         };
         let access = front.access(operation.as_str(), &peer, credentials).await;
         let has_leader = access

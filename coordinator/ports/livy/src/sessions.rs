@@ -135,6 +135,7 @@ pub(crate) async fn create(
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
     let pool = call.pool(service, body.resources.queue.as_deref());
+    service.check_pool(&call.caller, &pool)?;
     let (conf, notes) = without_ignored(service, &call.caller, &pool, body.resources.conf());
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),

@@ -48,6 +48,8 @@ pub(crate) async fn run(
     let record = &session.record;
     let call = call.for_owner(&record.user)?;
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
+    // After a change of team, the session goes on in the new default pool.
+    let of_session = of_session.filter(|pool| service.may_use_pool(&call.caller, pool));
     let submission = Submission {
         session: session_id(&record.session_id)?,
         request: SubmitRequest {

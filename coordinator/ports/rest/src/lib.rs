@@ -1,8 +1,9 @@
-//! The REST API, the actuator and the web console. Converts HTTP requests to calls of the [`Service`].
+//! The REST API, the actuator, the web console and MCP. Converts HTTP requests to calls of the [`Service`].
 //!
 //! [`router()`] creates the routes, [`start()`] runs the server.
 //!
-//! **Invariant:** no decisions about sessions or statements here. All errors are sent as `application/problem+json`.
+//! **Invariant:** no decisions about sessions or statements here. Errors are sent as `application/problem+json`, except
+//! those that MCP defines.
 
 mod actuator;
 pub mod browser;
@@ -12,6 +13,7 @@ pub mod extract;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 pub(crate) mod layers;
+mod mcp;
 pub mod metrics;
 mod openapi;
 mod options;

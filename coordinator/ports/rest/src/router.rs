@@ -14,7 +14,7 @@ use super::layers::{authenticate, compress, cors, limits, observe, pages, proble
 use super::metrics::Metrics;
 use super::problem::Problem;
 use super::routes::{self, events, profile, result, statements};
-use super::{Api, HttpOptions, actuator, drivers, openapi};
+use super::{Api, HttpOptions, actuator, drivers, mcp, openapi};
 use crate::console;
 
 /// Creates the routes of a node, with their own metrics.
@@ -32,6 +32,7 @@ pub(super) fn router_with(front: Front, options: HttpOptions, metrics: Metrics) 
         .merge(Router::from(actuator::routes()))
         .merge(openapi::routes())
         .merge(drivers::routes())
+        .merge(mcp::routes())
         .merge(console::open_routes())
         .fallback(not_found)
         .layer(from_fn_with_state(api.clone(), around_routes))

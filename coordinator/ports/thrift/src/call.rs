@@ -82,6 +82,7 @@ impl Thrift {
         let credentials = Credentials {
             authorization,
             certificate,
+            resource: None,
         };
         let is_new_client = method == LOGIN && sender.sessions.is_some();
         loop {

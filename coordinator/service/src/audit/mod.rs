@@ -53,12 +53,14 @@ impl Service {
     ) {
         let is_refusal = matches!(
             error.code,
-            ErrorCode::Unauthenticated | ErrorCode::Forbidden
+            ErrorCode::Unauthenticated | ErrorCode::Forbidden | ErrorCode::UserDisabled
         );
         if !(is_refusal || error.is_hidden) || self.inner.options.config.audit.file.is_none() {
             return;
         }
-        let user = identity.map(|identity| identity.user.as_str());
+        let user = identity
+            .map(|identity| identity.user.as_str())
+            .or(error.disabled_user());
         let noted = self.inner.refusals.lock().note(Sender::new(user, client));
         if noted.starts_period {
             let service = self.clone();
@@ -290,6 +292,9 @@ fn change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::SettingsChanged(it) => of("settings-changed", it),
         Kind::TokenCreated(it) => of("token-created", it),
         Kind::TokenRevoked(it) => of("token-revoked", it),
+        Kind::GroupChanged(it) => of("group-changed", it),
+        Kind::UserChanged(it) if it.disabled => of("user-disabled", it),
+        Kind::UserChanged(it) => of("user-enabled", it),
         Kind::GrantsChanged(it) => of("grants-changed", it),
         Kind::NodeStateChanged(it) => of("node-state-changed", it),
         Kind::NodeRemoved(it) => of("node-removed", it),

@@ -1,7 +1,8 @@
 //! Authentication: finds the user to whom a credential belongs. All ports use this module.
 //!
 //! **Invariant:** errors do not say why a token is not valid, so guessing reveals nothing. A node accepts tokens only
-//! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge.
+//! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge. Ports ask again for
+//! each call, so a change of groups also counts on open connections.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -10,13 +11,13 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use libra_config::Authentication;
-use libra_proto::registry::TokenRecord;
-use libra_proto::types::{BatchId, JobId};
+use libra_proto::registry::{ExternalGroups, GroupSource, TokenRecord};
+use libra_proto::types::{BatchId, JobId, sorted_names};
 use libra_raft::registry::Registry;
 use tokio::time::timeout;
 
 use crate::auth::jwt::{Claims, LEEWAY_SECONDS};
-use crate::auth::tokens::{BOOTSTRAP, READER, admins, hash, is_built_in_user, parts};
+use crate::auth::tokens::{BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, parts};
 use crate::{ErrorCode, Identity, Role, Service, ServiceError};
 
 /// Maximum time between two checks of an open stream's credential.
@@ -32,6 +33,8 @@ pub struct Credentials<'a> {
     pub authorization: Option<&'a [u8]>,
     /// User, groups and expiry from the client's TLS certificate.
     pub certificate: Option<Claims>,
+    /// The URL that was called, if a JSON Web Token may name it as its audience (RFC 8707).
+    pub resource: Option<&'a str>,
 }
 
 impl Service {
@@ -41,8 +44,8 @@ impl Service {
     /// with it. `libra_front` refuses all other calls with an expired credential.
     ///
     /// # Errors
-    /// When the credential is missing or not valid, a password cannot be checked now, or this node does not know a
-    /// leader.
+    /// When the credential is missing or not valid, its user is disabled, a password cannot be checked now, or this node
+    /// does not know a leader.
     pub async fn identify(
         &self,
         credentials: Credentials<'_>,
@@ -51,6 +54,19 @@ impl Service {
         if !self.requires_authentication() {
             return Ok(None);
         }
+        let identity = self.check_credentials(credentials, address).await?;
+        if self.view(|it| it.is_disabled(identity.user.as_str())) {
+            return Err(ServiceError::disabled(identity.user.as_str()));
+        }
+        self.inner.recent_uses.note(&identity);
+        Ok(Some(identity))
+    }
+
+    async fn check_credentials(
+        &self,
+        credentials: Credentials<'_>,
+        address: Option<SocketAddr>,
+    ) -> Result<Identity, ServiceError> {
         let accepts = |method| self.authentication_methods().contains(&method);
         let login = credentials.authorization.and_then(login_of);
         let password = login.as_ref().map(|(_, password)| password.trim());
@@ -63,8 +79,8 @@ impl Service {
             let claims = certificate
                 .ok_or_else(|| refused("the header `Authorization: Bearer <token>` is missing"))?;
             let credential = hash(&format!("{claims:?}"));
-            let identity = self.identity(claims, &credential, 0);
-            return identity.map(Some).ok_or_else(|| {
+            let identity = self.external_identity(GroupSource::Certificate, claims, &credential, 0);
+            return identity.ok_or_else(|| {
                 refused(
                     "the certificate has expired, or its common name is not allowed as a user name",
                 )
@@ -76,13 +92,22 @@ impl Service {
         if accepts(Authentication::Token)
             && let Some(identity) = self.identity_of_token(token)
         {
-            return Ok(Some(identity));
+            return Ok(identity);
         }
         if accepts(Authentication::Jwt)
-            && let Some(claims) = self.inner.provider.accept(token).await
-            && let Some(identity) = self.identity(claims, &hash(token), LEEWAY_SECONDS * 1_000)
+            && let Some(claims) = self
+                .inner
+                .provider
+                .accept(token, credentials.resource)
+                .await
+            && let Some(identity) = self.external_identity(
+                GroupSource::IdentityProvider,
+                claims,
+                &hash(token),
+                LEEWAY_SECONDS * 1_000,
+            )
         {
-            return Ok(Some(identity));
+            return Ok(identity);
         }
         let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
         let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
@@ -106,14 +131,12 @@ impl Service {
         let identity = claims.and_then(|claims| {
             // The registry stores this value, so it must say nothing about the password.
             let credential = hash(&format!("ldap {}", claims.user));
-            self.identity(claims, &credential, 0)
+            self.external_identity(GroupSource::Ldap, claims, &credential, 0)
         });
-        identity
-            .map(Some)
-            .ok_or_else(|| refused("the name or the password is wrong"))
+        identity.ok_or_else(|| refused("the name or the password is wrong"))
     }
 
-    /// Waits until the caller's credential is revoked or expires, and returns the error that ends the call.
+    /// Waits until the caller's credential expires or has a [`Self::revocation`], and returns the error that ends the call.
     /// `has_submitted`: whether the call is about a statement that was submitted with this credential. Such a call may
     /// go on for some time after the credential has expired. Waits forever if authentication is off.
     ///
@@ -134,8 +157,8 @@ impl Service {
         };
         let mut tokens = self.inner.waiters.tokens();
         loop {
-            if self.is_revoked(identity) {
-                return refused("the token was revoked");
+            if let Some(error) = self.revocation(identity) {
+                return error;
             }
             let left_ms = ends_at_ms.saturating_sub(self.now_ms());
             if left_ms == 0 {
@@ -149,10 +172,45 @@ impl Service {
         }
     }
 
-    /// Whether the caller's token was revoked or replaced since the request arrived.
-    pub fn is_revoked(&self, identity: &Identity) -> bool {
-        let id = &identity.token_id;
-        !id.is_empty() && !self.view(|it| it.token(id).is_some_and(|token| is_active(it, token)))
+    /// Why a request may not go on: its user was disabled or has lost their role with a group, or its token was revoked
+    /// or replaced. `None` if nothing of this has happened since the request arrived.
+    pub fn revocation(&self, identity: &Identity) -> Option<ServiceError> {
+        let user = identity.user.as_str();
+        self.view(|registry| {
+            if registry.is_disabled(user) {
+                return Some(ServiceError::disabled(user));
+            }
+            let token = registry.token(&identity.token_id);
+            if !identity.token_id.is_empty() && !token.is_some_and(|it| is_active(registry, it)) {
+                return Some(refused("the token was revoked"));
+            }
+            let has_lost_role = identity.role != Role::User
+                && ![identity.role, Role::Admin]
+                    .contains(&self.present_role(registry, identity, ""));
+            has_lost_role.then(|| {
+                refused(&format!(
+                    "`{user}` has lost the role {}",
+                    identity.role.label()
+                ))
+            })
+        })
+    }
+
+    /// The role of the next request with the same credential, if the user leaves Libra's group `leaving` (empty = none).
+    pub(crate) fn present_role(
+        &self,
+        registry: &Registry,
+        identity: &Identity,
+        leaving: &str,
+    ) -> Role {
+        let (user, token) = (identity.user.as_str(), registry.token(&identity.token_id));
+        let mut groups = token.map_or_else(
+            || registry.own_groups(user).to_vec(),
+            |it| registry.groups_of_token(it),
+        );
+        groups.retain(|it| it != leaving);
+        groups.extend(identity.external.iter().flat_map(|it| it.names.clone()));
+        self.role(token.map_or("", |it| &it.role), user, &groups)
     }
 
     /// Whether the statement was submitted with the caller's credential.
@@ -198,10 +256,13 @@ impl Service {
 
     /// Returns the user of a token that Libra issued; `None` if the token is not valid.
     fn identity_of_token(&self, token: &str) -> Option<Identity> {
-        let record = self.view(|registry| record_of(registry, token).cloned())?;
+        let (record, groups) = self.view(|registry| {
+            record_of(registry, token).map(|it| (it.clone(), registry.groups_of_token(it)))
+        })?;
+        let external = record.external_groups();
         let claims = Claims {
             user: record.user,
-            groups: record.groups,
+            groups,
             expires_at_ms: record.expires_at_ms,
         };
         // An administrator's token may name one of Libra's built-in users, because administrators may see and do
@@ -220,7 +281,26 @@ impl Service {
                 self.role(&record.role, identity.user.as_str(), &identity.groups)
             },
             is_reader,
+            external,
             token_id: record.id,
+            ..identity
+        })
+    }
+
+    /// Like `identity`, for a credential that Libra has not issued. Adds the groups that Libra keeps.
+    fn external_identity(
+        &self,
+        source: GroupSource,
+        claims: Claims,
+        hash: &[u8],
+        leeway_ms: u64,
+    ) -> Option<Identity> {
+        let external = Some(ExternalGroups::new(source, &claims.groups));
+        let groups =
+            self.view(|it| sorted_names(claims.groups.iter().chain(it.own_groups(&claims.user))));
+        let identity = self.identity(Claims { groups, ..claims }, hash, leeway_ms)?;
+        Some(Identity {
+            external,
             ..identity
         })
     }
@@ -264,6 +344,7 @@ impl Service {
             credential: hash
                 .first_chunk()
                 .map_or(0, |first| u64::from_be_bytes(*first)),
+            external: None,
             is_reader: false,
             token_id: String::new(),
         })
@@ -285,13 +366,6 @@ impl Service {
 
 fn has_had_admin(registry: &Registry) -> bool {
     admins(registry).next().is_some()
-}
-
-/// Whether a token is neither revoked nor replaced. The bootstrap token counts as replaced as soon as any administrator
-/// gets a token.
-fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
-    let is_replaced = || token.id == BOOTSTRAP && admins(registry).count() != 1;
-    token.revoked_at_ms == 0 && !is_replaced()
 }
 
 /// Finds the record of a token. `None` if the secret in the token is wrong, or the token was revoked or replaced.

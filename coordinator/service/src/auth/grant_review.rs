@@ -17,6 +17,8 @@ pub struct AskedGrant {
     pub grant: Grant,
     /// Whether the sender has said that the name is a user's. Otherwise a plain name can mean a group.
     pub names_user: bool,
+    /// Whether the sender has said `ALL`. `REVOKE ALL` takes whichever grants there are, also `OWN`.
+    pub is_part_of_all: bool,
 }
 
 /// The users and groups that Libra knows. Users of an identity provider are known only after their first statement.
@@ -82,7 +84,7 @@ impl Principals {
 /// What is known when rights on one object change.
 pub(crate) struct Review<'a> {
     pub(crate) granted: Vec<&'a Grant>,
-    /// The creators of the object and of its schema, each as a grant of `OWN`. `None` if Spark has not told them.
+    /// The owners of the object and of its schema, each as a grant of `OWN`. `None` if Spark has not told them.
     pub(crate) owners: Option<&'a [Grant]>,
     /// Whether Spark has said that the object does not exist.
     pub(crate) is_unknown_object: bool,
@@ -132,7 +134,7 @@ impl Review<'_> {
 
     /// # Errors
     /// A message, if one of the revocations takes no grant away while the right stays or a name is unknown, or if it
-    /// would take `OWN` from the object's creator.
+    /// would take `OWN` from the object's owner.
     pub(crate) fn revocation(&self, asked: &[AskedGrant]) -> Result<Reviewed, String> {
         let mut reviewed = Reviewed::default();
         let taken: Vec<Vec<&Grant>> = asked.iter().map(|it| self.taken_by(it)).collect();
@@ -143,7 +145,7 @@ impl Review<'_> {
             let (to, object) = (&grant.to, grant.object());
             if self.owners.unwrap_or_default().contains(&grant) {
                 return Err(format!(
-                    "Nothing was revoked. {to} has created {object}, and so is its owner. No REVOKE takes that away."
+                    "Nothing was revoked. {to} is the owner of {object}. Only ALTER … OWNER TO changes that."
                 ));
             }
             let sources = self.sources(&grant, &remaining, taken.is_empty());
@@ -156,7 +158,13 @@ impl Review<'_> {
                 }
                 reviewed.warn(format!("{absent} There was nothing to revoke."));
             } else if let Some(sources) = sources {
-                reviewed.warn(format!("The grant {} is revoked. {sources}", grant.text()));
+                reviewed.warn(match asked.is_part_of_all {
+                    true => format!(
+                        "The grants are revoked, but {to} keeps {}. {sources}",
+                        grant.right().label()
+                    ),
+                    false => format!("The grant {} is revoked. {sources}", grant.text()),
+                });
             }
             if !taken.is_empty() && self.mode != RightsMode::On && grant.right() != Right::Code {
                 let off = "The setting `rights` is not `on`, so users may still do what they have no grant for.";
@@ -199,7 +207,8 @@ impl Review<'_> {
     fn unknown_owner(&self, grant: &Grant) -> Option<String> {
         let may_be_owner = grant.right() == Right::Own && self.owners.is_none();
         may_be_owner.then(|| {
-            "Whoever has created a table, view or schema owns it without a grant. SHOW GRANTS names that user.".to_owned()
+            "The owner of a table, view or schema needs no grant. SHOW GRANTS names that user."
+                .to_owned()
         })
     }
 
@@ -208,7 +217,8 @@ impl Review<'_> {
     fn taken_by(&self, asked: &AskedGrant) -> Vec<&Grant> {
         let meant = self.meant(asked);
         let is_taken = |it: &&Grant| {
-            (it.right, it.kind, &it.name) == (meant.right, meant.kind, &meant.name)
+            (asked.is_part_of_all || it.right == meant.right)
+                && (it.kind, &it.name) == (meant.kind, &meant.name)
                 && (it.to == asked.grant.to
                     || Grant::parse_principal(&it.to).is_ok_and(|to| to == meant.to))
         };
@@ -252,7 +262,7 @@ impl Review<'_> {
 
 /// Whether the object of `outer` is that of `inner`, or contains it. Spark reads a path without a scheme as one of its
 /// default file system, which Libra does not know. So such a path matches the same path on every file system.
-fn contains(outer: &Grant, inner: &Grant) -> bool {
+pub(crate) fn contains(outer: &Grant, inner: &Grant) -> bool {
     let is_bare = |it: &Grant| {
         let url = it.name.concat();
         url.starts_with('/') || url.starts_with("file:")
@@ -291,6 +301,7 @@ mod tests {
         AskedGrant {
             grant: Grant::parse(right, object, to, Naming::Sql).unwrap(),
             names_user: Grant::names_user(to),
+            is_part_of_all: false,
         }
     }
 
@@ -379,7 +390,7 @@ mod tests {
             ),
             ("CODE TO everyone", "CODE TO bob", "CODE TO everyone"),
             ("CODE TO bob", "SELECT ON s.t TO eve", "eve is the owner"),
-            ("OWN ON s.t TO eve", "OWN ON s.t TO eve", "eve has created"),
+            ("OWN ON s.t TO eve", "OWN ON s.t TO eve", "eve is the owner"),
             ("CODE TO bob", "SELECT ON s.t TO root", "an administrator"),
             (
                 "SELECT ON s.t TO alice",

@@ -67,9 +67,13 @@ impl Provider {
     }
 
     /// Returns the claims of a valid token. `None` if the token is not valid; the log has the reason. The expiry is
-    /// not checked here.
-    pub(crate) async fn accept(&self, token: &str) -> Option<Claims> {
-        self.read(&self.claims(token, &self.jwt.audience).await?)
+    /// not checked here. `resource` is a further audience.
+    pub(crate) async fn accept(&self, token: &str, resource: Option<&str>) -> Option<Claims> {
+        let audiences: Vec<&str> = resource
+            .into_iter()
+            .chain([self.jwt.audience.as_str()])
+            .collect();
+        self.read(&self.claims(token, &audiences).await?)
     }
 
     /// Returns the claims of the ID token that the provider sends at the end of a login. `None` if the token is not
@@ -80,7 +84,7 @@ impl Provider {
         client_id: &str,
         nonce: &str,
     ) -> Option<Claims> {
-        let claims = self.claims(token, client_id).await?;
+        let claims = self.claims(token, &[client_id]).await?;
         let is_meant = |name, value| claims.get(name).and_then(Value::as_str) == Some(value);
         let is_for_us = !claims.contains_key("azp") || is_meant("azp", client_id);
         if !is_for_us || !is_meant("nonce", nonce) {
@@ -91,14 +95,14 @@ impl Provider {
     }
 
     /// Verifies a token, except for its expiry, and returns its claims. `None` if the token is not valid.
-    async fn claims(&self, token: &str, audience: &str) -> Option<Map<String, Value>> {
+    async fn claims(&self, token: &str, audiences: &[&str]) -> Option<Map<String, Value>> {
         let header = decode_header(token).ok()?;
         let cache = self.cached();
-        let mut verified = self.verify(&cache.keys, &header, token, audience);
+        let mut verified = self.verify(&cache.keys, &header, token, audiences);
         // If no known key fits the signature, the provider may have a new key.
         if cache.is_older_than(MAX_KEY_AGE) || verified == Err(Refusal::UnknownKey) {
             self.refresh().await;
-            verified = self.verify(&self.cached().keys, &header, token, audience);
+            verified = self.verify(&self.cached().keys, &header, token, audiences);
         }
         match verified {
             Ok(claims) => Some(claims),
@@ -114,7 +118,7 @@ impl Provider {
         keys: &PublicKeys,
         header: &Header,
         token: &str,
-        audience: &str,
+        audiences: &[&str],
     ) -> Result<Map<String, Value>, Refusal> {
         let mut validation = Validation::new(header.alg);
         validation.leeway = LEEWAY_SECONDS;
@@ -123,7 +127,7 @@ impl Provider {
         // submitted with it.
         validation.validate_exp = false;
         validation.set_issuer(&[&self.jwt.issuer]);
-        validation.set_audience(&[audience]);
+        validation.set_audience(audiences);
         validation.set_required_spec_claims(&["exp", "iss", "aud"]);
         let candidates = keys.keys.iter();
         for key in candidates.filter(|key| key.fits(header.kid.as_deref(), header.alg)) {
@@ -302,11 +306,11 @@ mod tests {
         let key = EncodingKey::from_ed_der(secret.as_ref());
         let token = encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap();
         write(json!([own, unknown]));
-        assert!(provider.accept(&token).await.is_some());
+        assert!(provider.accept(&token, None).await.is_some());
         // The provider has withdrawn the key. It now offers only a key of an unknown type.
         write(json!([unknown]));
         tokio::time::advance(MAX_KEY_AGE).await;
-        assert!(provider.accept(&token).await.is_none());
+        assert!(provider.accept(&token, None).await.is_none());
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Rights on tables: who may do what in Spark. Libra's plug-in in Spark checks them.
 
+use std::cell::LazyCell;
+use std::collections::HashMap;
+
 use futures::future::join_all;
 use libra_actors::spark::{
     CatalogObject, Client, ClientOptions, GrantAnswer, GrantMessage, GrantRequest,
@@ -17,6 +20,9 @@ use crate::auth::grant_review::{AskedGrant, Principals, Review};
 use crate::caller::forbidden;
 use crate::{BackgroundService, Caller, ErrorCode, READER, Role, Service, ServiceError};
 
+/// The word for all rights on an object.
+pub const ALL: &str = "ALL";
+
 /// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
 
@@ -28,7 +34,7 @@ const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
 pub struct GrantFilter<'a> {
     /// True = lists missing rights instead of granted rights. Missing rights are recorded unless rights are `off`.
     pub missing: bool,
-    /// Only grants to this user, to the groups that the user had at the last login, and to everyone.
+    /// Only grants to this user, to the user's groups, and to everyone.
     pub user: Option<&'a str>,
     /// Only grants on this object, and on the schema, catalog or folder that contains it.
     pub object: Option<(&'a str, Naming)>,
@@ -53,27 +59,38 @@ pub struct GrantOutcome {
     pub warnings: Vec<String>,
 }
 
-/// Parses a grant: see [`Grant::parse`].
+/// Parses a grant: see [`Grant::parse`]. The right `ALL` gives one grant for each right that it means.
 ///
 /// # Errors
 /// When one of the three parts is not allowed.
-pub fn parse_grant(
+pub fn parse_grants(
     right: &str,
     object: &str,
     to: &str,
     naming: Naming,
-) -> Result<AskedGrant, ServiceError> {
-    let grant =
-        Grant::parse(right, object, to, naming).map_err(|GrantError { field, allowed }| {
-            let value = match field {
-                "right" => right,
-                "to" => to,
-                _ => object,
-            };
-            ServiceError::invalid(field, value, allowed)
-        })?;
-    let names_user = Grant::names_user(to);
-    Ok(AskedGrant { grant, names_user })
+) -> Result<Vec<AskedGrant>, ServiceError> {
+    let invalid = |GrantError { field, allowed }| match field {
+        "right" => ServiceError::invalid(field, right, format!("{ALL}, or {allowed}")),
+        "to" => ServiceError::invalid(field, to, allowed),
+        _ => ServiceError::invalid(field, object, allowed),
+    };
+    let is_part_of_all = [ALL, "ALL PRIVILEGES"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(right));
+    let rights = if is_part_of_all {
+        let kind = Grant::parse_object(object, naming).map_err(invalid)?.kind();
+        kind.all_rights().iter().map(|it| it.label()).collect()
+    } else {
+        vec![right]
+    };
+    let asked = rights.into_iter().map(|right| {
+        Ok(AskedGrant {
+            grant: Grant::parse(right, object, to, naming).map_err(invalid)?,
+            names_user: Grant::names_user(to),
+            is_part_of_all,
+        })
+    });
+    asked.collect()
 }
 
 impl Service {
@@ -100,13 +117,15 @@ impl Service {
         let principals = self.principals();
         Ok(self.view(|registry| {
             let owned = owned_by(registry, caller);
+            let index = LazyCell::new(|| GrantIndex::new(registry));
             let is_visible = |grant: &Grant| {
                 caller.sees_only().is_none()
                     || grant.applies_to_user(caller.user().as_str(), caller.groups())
                     || owned.iter().any(|it| it.applies_to_object(grant))
             };
+            let groups = registry.groups_of(user.unwrap_or_default());
             let matches = |grant: &Grant| {
-                user.is_none_or(|user| grant.applies_to_user(user, groups_of(registry, user)))
+                user.is_none_or(|user| grant.applies_to_user(user, &groups))
                     && object.as_ref().is_none_or(|it| grant.applies_to_object(it))
             };
             let found = registry.grants().filter(|record| {
@@ -115,7 +134,7 @@ impl Service {
                         .grant
                         .as_ref()
                         .is_some_and(|it| is_visible(it) && matches(it))
-                    && !(filter.missing && is_granted(registry, record))
+                    && !(filter.missing && is_granted(registry, &index, record))
             });
             let listed = found.map(|record| ListedGrant {
                 warning: record
@@ -141,9 +160,7 @@ impl Service {
         grants: Vec<AskedGrant>,
         change: GrantChange,
     ) -> Result<GrantOutcome, ServiceError> {
-        if caller.may_administer().is_err() {
-            self.check_owns(caller, &grants).await?;
-        }
+        caller.may_run()?;
         let Some(first) = grants.first() else {
             return Err(ServiceError::invalid(
                 "rights",
@@ -152,12 +169,24 @@ impl Service {
             ));
         };
         let object = self.catalog_object(&first.grant).await;
+        self.catch_up(caller).await?;
+        let owners = owners_of(object.as_ref());
+        if !grants
+            .iter()
+            .all(|it| self.may_manage(caller, &it.grant, &owners))
+        {
+            return Err(forbidden(format!(
+                "`{}` is not an admin, and cannot use the right OWN on this object. If no shared Spark server tells \
+                 who owns a table, its owner must use the SQL statements GRANT and REVOKE",
+                caller.user()
+            )));
+        }
         self.review_and_commit(caller, &grants, change, object.as_ref())
             .await
     }
 
     /// Asks the Spark servers about the object of a grant. `None` if none of them answers.
-    async fn catalog_object(&self, grant: &Grant) -> Option<CatalogObject> {
+    pub(crate) async fn catalog_object(&self, grant: &Grant) -> Option<CatalogObject> {
         if matches!(grant.kind(), ObjectKind::Path | ObjectKind::Code) {
             return None;
         }
@@ -168,7 +197,7 @@ impl Service {
     }
 
     /// Clients for the shared Spark servers that run statements now.
-    fn working_servers(&self) -> Vec<Client> {
+    pub(crate) fn working_servers(&self) -> Vec<Client> {
         let endpoints = &self.inner.options.endpoints;
         let names = endpoints.names().into_iter();
         let up = names.filter(|name| endpoints.is_up(name) == Some(true));
@@ -187,8 +216,7 @@ impl Service {
     ) -> Result<GrantOutcome, ServiceError> {
         self.catch_up(caller).await?;
         let principals = self.principals();
-        let owners = object.into_iter().flat_map(|it| &it.owners);
-        let owners: Vec<Grant> = owners.filter_map(GrantMessage::to_grant).collect();
+        let owners = owners_of(object);
         let reviewed = self.view(|registry| {
             let granted = registry.grants().filter(|record| !record.is_missing);
             let review = Review {
@@ -214,7 +242,7 @@ impl Service {
     }
 
     /// The users and groups that Libra knows from tokens, logins and its configuration.
-    fn principals(&self) -> Principals {
+    pub(crate) fn principals(&self) -> Principals {
         let mut principals = Principals::new(self.requires_authentication());
         let security = &self.inner.options.config.security;
         let lists = [&security.admins, &security.viewers].into_iter();
@@ -235,31 +263,24 @@ impl Service {
                 }
             }
             for user in registry.users() {
-                principals.add_user(&user.user, &user.groups, user.is_admin);
+                let access = user.access(&security.admins);
+                principals.add_user(&user.user, &access.groups, access.is_admin);
             }
         });
         principals
     }
 
-    /// Checks that the caller has the right `OWN` on the objects of these grants. Only Spark's catalog knows who has
-    /// created a table, so a table's creator must use the SQL statements `GRANT` and `REVOKE` instead.
-    async fn check_owns(&self, caller: &Caller, grants: &[AskedGrant]) -> Result<(), ServiceError> {
-        caller.may_run()?;
-        self.catch_up(caller).await?;
-        let owns_all = self.view(|registry| {
-            let owned = owned_by(registry, caller);
-            let is_owned =
-                |asked: &AskedGrant| owned.iter().any(|it| it.applies_to_object(&asked.grant));
-            !owned.is_empty() && grants.iter().all(is_owned)
-        });
-        if owns_all && !self.statement_access(caller).is_reader {
-            return Ok(());
+    /// Whether the caller may grant and revoke rights on the object of a grant. See [`owners_of`] for `owners`.
+    pub(crate) fn may_manage(&self, caller: &Caller, object: &Grant, owners: &[Grant]) -> bool {
+        if caller.may_administer().is_ok() {
+            return true;
         }
-        Err(forbidden(format!(
-            "`{}` is not an admin, and cannot use the right OWN on this object. The user who created a table can run the \
-             SQL statements GRANT and REVOKE",
-            caller.user()
-        )))
+        let is_owned = self.view(|registry| {
+            let own = owners.iter().filter(|it| it.to == caller.user().as_str());
+            own.chain(owned_by(registry, caller))
+                .any(|it| it.applies_to_object(object))
+        });
+        is_owned && caller.may_run().is_ok() && !self.statement_access(caller).is_reader
     }
 
     /// Refuses settings that would make table names refer to other tables, because rights depend on these names.
@@ -299,7 +320,11 @@ impl Service {
             grant.to = Grant::parse_principal(&to)
                 .map_err(|error| ServiceError::invalid(error.field, &*to, error.allowed))?;
             let names_user = Grant::names_user(&to);
-            asked.push(AskedGrant { grant, names_user });
+            asked.push(AskedGrant {
+                grant,
+                names_user,
+                is_part_of_all: request.all,
+            });
         }
         self.review_and_commit(&caller, &asked, change, request.object.as_ref())
             .await
@@ -307,7 +332,7 @@ impl Service {
 
     /// Asks the Spark servers for the rights that were missing, and records them. The regular reports come only while
     /// statements run, so they can lack the last refusals.
-    async fn fetch_missing_rights(&self) {
+    pub(crate) async fn fetch_missing_rights(&self) {
         let clients = self.working_servers();
         let answers = join_all(clients.iter().map(Client::take_missing_rights)).await;
         let reported: Vec<_> = answers.into_iter().flatten().flatten().collect();
@@ -330,7 +355,7 @@ impl Service {
         }
     }
 
-    async fn propose_grants(
+    pub(crate) async fn propose_grants(
         &self,
         caller: &Caller,
         grants: Vec<Grant>,
@@ -350,6 +375,16 @@ impl Service {
         Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 
+    /// What a user may do in Spark, with the external groups as last seen.
+    pub(crate) fn access_of(&self, user: &str) -> StatementAccess {
+        let admins = &self.inner.options.config.security.admins;
+        let known = self.view(|registry| registry.user(user).map(|it| it.access(admins)));
+        known.unwrap_or_else(|| StatementAccess {
+            is_admin: admins.include(user, &[]),
+            ..StatementAccess::default()
+        })
+    }
+
     /// What the caller may do in Spark.
     pub fn statement_access(&self, caller: &Caller) -> StatementAccess {
         let Some(identity) = caller.identity() else {
@@ -359,14 +394,7 @@ impl Service {
             };
         };
         if caller.administrator().is_some() {
-            // The administrator acts with the other user's rights, as they were at that user's last statement.
-            let user = self.view(|registry| registry.user(caller.user().as_str()).cloned());
-            let user = user.unwrap_or_default();
-            return StatementAccess {
-                groups: user.groups,
-                is_admin: user.is_admin,
-                ..StatementAccess::default()
-            };
+            return self.access_of(caller.user().as_str());
         }
         let (user, groups) = (identity.user.as_str(), &identity.groups);
         StatementAccess {
@@ -402,7 +430,8 @@ impl Service {
             to: user.to_string(),
         };
         let (mode, is_allowed) = self.view(|registry| {
-            let is_allowed = access.is_admin || has_grant(registry, &needed, &access.groups);
+            let is_allowed =
+                access.is_admin || GrantIndex::new(registry).covers(&needed, &access.groups);
             (rights_mode(registry), is_allowed)
         });
         if is_allowed {
@@ -478,6 +507,12 @@ impl BackgroundService {
     }
 }
 
+/// The owners of an object and of its schema, each as a grant of `OWN`.
+pub(crate) fn owners_of(object: Option<&CatalogObject>) -> Vec<Grant> {
+    let owners = object.into_iter().flat_map(|it| &it.owners);
+    owners.filter_map(GrantMessage::to_grant).collect()
+}
+
 fn is_too_long(grant: &Grant) -> bool {
     grant.text().len() > MAX_GRANT_BYTES
 }
@@ -488,16 +523,11 @@ fn rights_mode(registry: &Registry) -> RightsMode {
 }
 
 /// Whether somebody has granted a right that was missing.
-fn is_granted(registry: &Registry, missing: &GrantRecord) -> bool {
+fn is_granted(registry: &Registry, index: &GrantIndex<'_>, missing: &GrantRecord) -> bool {
     let Some(needed) = &missing.grant else {
         return true;
     };
-    has_grant(registry, needed, groups_of(registry, &needed.to))
-}
-
-/// The groups of the user's last login.
-fn groups_of<'a>(registry: &'a Registry, user: &str) -> &'a [String] {
-    registry.user(user).map_or(&[], |user| &user.groups)
+    index.covers(needed, &registry.groups_of(&needed.to))
 }
 
 /// The grants that give the caller the right `OWN`.
@@ -511,13 +541,30 @@ fn owned_by<'a>(registry: &'a Registry, caller: &Caller) -> Vec<&'a Grant> {
     owned.collect()
 }
 
-/// Whether a user with these groups has a right.
-fn has_grant(registry: &Registry, needed: &Grant, groups: &[String]) -> bool {
-    let mut granted = registry.grants().filter(|record| !record.is_missing);
-    granted.any(|record| {
-        let grant = record.grant.as_ref();
-        grant.is_some_and(|grant| grant.covers(needed, groups))
-    })
+/// The grants by object, so that thousands of missing rights can be compared with thousands of grants.
+pub(crate) struct GrantIndex<'a>(HashMap<&'a [String], Vec<&'a Grant>>);
+
+impl<'a> GrantIndex<'a> {
+    pub(crate) fn new(registry: &'a Registry) -> Self {
+        let mut by_name: HashMap<_, Vec<_>> = HashMap::new();
+        let granted = registry.grants().filter(|record| !record.is_missing);
+        for grant in granted.filter_map(|record| record.grant.as_ref()) {
+            // A path has no parts that a search could use.
+            let name = if grant.kind() == ObjectKind::Path {
+                &[]
+            } else {
+                grant.name.as_slice()
+            };
+            by_name.entry(name).or_default().push(grant);
+        }
+        Self(by_name)
+    }
+
+    /// Whether a user with these groups has a right.
+    pub(crate) fn covers(&self, needed: &Grant, groups: &[String]) -> bool {
+        let above = (0..=needed.name.len()).filter_map(|parts| self.0.get(&needed.name[..parts]));
+        above.flatten().any(|grant| grant.covers(needed, groups))
+    }
 }
 
 /// How the program of a batch could get the secrets of the coordinators; `None` if it cannot.

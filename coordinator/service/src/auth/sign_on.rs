@@ -12,13 +12,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use http::header::CONTENT_TYPE;
 use libra_config::{Authentication, Login};
-use libra_proto::registry::{RevokeToken, command};
+use libra_proto::registry::{GroupSource, RevokeToken, command};
 use libra_proto::types::UserName;
 use serde::Deserialize;
 
 use crate::auth::discovery::client;
 use crate::auth::jwt::LEEWAY_SECONDS;
-use crate::auth::tokens::{hash, is_built_in_user};
+use crate::auth::tokens::{LOGIN_NAME, hash, is_built_in_user};
 use crate::{Caller, ErrorCode, Identity, NewToken, Service, ServiceError};
 
 /// Maximum number of logins per user and day. Every login creates a token, which takes some memory on all nodes.
@@ -130,11 +130,14 @@ impl Service {
         let caller = caller.clone().on_behalf_of(Some(user))?;
         let new = NewToken {
             user: claims.user.clone(),
+            name: LOGIN_NAME.to_owned(),
             groups: claims.groups,
             role: String::new(),
             lifetime: Some(self.login().lifetime),
         };
-        let (token, _) = self.make_token(&caller, new, true).await?;
+        let (token, _) = self
+            .make_token(&caller, new, Some(GroupSource::IdentityProvider))
+            .await?;
         Ok((token, claims.user))
     }
 
@@ -173,13 +176,16 @@ impl Service {
             0 => u64::MAX,
             end => end.saturating_sub(self.now_ms()).max(1),
         };
+        let external = identity.external.clone().unwrap_or_default();
+        let source = external.source();
         let new = NewToken {
             user: identity.user.to_string(),
-            groups: identity.groups.clone(),
+            name: LOGIN_NAME.to_owned(),
+            groups: external.names,
             role: String::new(),
             lifetime: Some(self.login().lifetime.min(Duration::from_millis(left_ms))),
         };
-        Ok(self.make_token(caller, new, true).await?.0)
+        Ok(self.make_token(caller, new, Some(source)).await?.0)
     }
 
     /// Sends the authorization code of a login to the identity provider, and returns the ID token from the response.

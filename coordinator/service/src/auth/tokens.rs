@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use libra_config::Authentication;
-use libra_proto::registry::{Members, PutToken, RevokeToken, TokenRecord, applied, command};
-use libra_proto::types::UserName;
+use libra_proto::admin::Token;
+use libra_proto::registry::{GroupSource, Members, PutToken, RevokeToken, TokenRecord, command};
+use libra_proto::types::{USERS_LEVEL, UserName};
 use libra_raft::registry::Registry;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -21,14 +22,20 @@ pub(crate) const BOOTSTRAP: &str = "bootstrap";
 pub const FIRST_ADMIN: &str = "admin";
 /// User of Libra's own actions, in the registry and in Spark.
 const LIBRA: &str = "libra";
-const MAX_GROUP_BYTES: usize = 256;
+/// Maximum length of the name of a group or a token.
+const MAX_NAME_BYTES: usize = 256;
+/// Name of the tokens that browsers get.
+pub(crate) const LOGIN_NAME: &str = "console login";
 /// Maximum lifetime of a token: ten years.
 const MAX_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
 /// Parameters of a new token.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct NewToken {
     pub user: String,
+    /// What the token is for. May be empty.
+    pub name: String,
+    /// The user joins these groups.
     pub groups: Vec<String>,
     /// `admin`, `viewer`, `reader` (only reads tables) or empty (an ordinary user).
     pub role: String,
@@ -40,23 +47,32 @@ impl Service {
     /// Creates a token. Returns the token, which cannot be shown again, and its record.
     ///
     /// # Errors
-    /// When a value is not allowed, the caller is no admin, or there is no leader.
+    /// When a value is not allowed, the user is disabled, the caller is no admin, or there is no leader.
     pub async fn create_token(
         &self,
         caller: &Caller,
         new: NewToken,
-    ) -> Result<(String, TokenRecord), ServiceError> {
+    ) -> Result<(String, Token), ServiceError> {
         caller.may_administer()?;
-        self.make_token(caller, new, false).await
+        if !new.name.is_empty() {
+            self.check_users_level(caller).await?;
+        }
+        let (secret, record) = self.make_token(caller, new, None).await?;
+        // Older nodes do not say how far they are.
+        if self.view(Registry::feature_level) >= USERS_LEVEL {
+            self.inner.registry.handle.wait_applied_by_all().await;
+        }
+        let now_ms = self.now_ms();
+        Ok((secret, self.view(|it| describe_token(it, &record, now_ms))))
     }
 
-    /// Creates a token. Returns the token and its record. `is_login` is true if the token belongs to a login with a
-    /// browser.
+    /// Creates a token. Returns the token and its record. `login` is set if the token belongs to a login with a
+    /// browser. Then the groups stay with the token.
     pub(crate) async fn make_token(
         &self,
         caller: &Caller,
         new: NewToken,
-        is_login: bool,
+        login: Option<GroupSource>,
     ) -> Result<(String, TokenRecord), ServiceError> {
         validate(&new)?;
         let lifetime = new.lifetime.unwrap_or_default();
@@ -69,7 +85,9 @@ impl Service {
                 millis => self.now_ms().saturating_add(millis),
             },
             created_by: caller.user.to_string(),
-            is_login,
+            name: new.name,
+            is_login: login.is_some(),
+            group_source: login.unwrap_or_default().into(),
             ..TokenRecord::default()
         };
         let (token, record) = new_token(record);
@@ -82,27 +100,30 @@ impl Service {
         Ok((token, record.unwrap_or_default()))
     }
 
-    /// Returns the records of all tokens, sorted by id. They do not contain the secrets.
+    /// Returns all tokens without their secrets, sorted by user and age.
     ///
     /// # Errors
     /// When the caller is no admin, or there is no leader.
-    pub async fn tokens(&self, caller: &Caller) -> Result<Vec<TokenRecord>, ServiceError> {
+    pub async fn tokens(&self, caller: &Caller) -> Result<Vec<Token>, ServiceError> {
         caller.may_administer()?;
         self.catch_up(caller).await?;
-        Ok(self.view(|registry| registry.tokens().cloned().collect()))
+        let now_ms = self.now_ms();
+        let mut tokens: Vec<_> = self.view(|it| {
+            it.tokens()
+                .map(|token| describe_token(it, token, now_ms))
+                .collect()
+        });
+        tokens.sort_by(|a, b| (&a.user, a.created_at_ms).cmp(&(&b.user, b.created_at_ms)));
+        Ok(tokens)
     }
 
     /// Revokes a token, and cancels the statements that were submitted with it. Returns whether the token was active
-    /// before, and a log index. Each node that has applied the log up to this index refuses the token.
+    /// before. Afterwards no node accepts it.
     ///
     /// # Errors
     /// When there is no such token, it is the last one for administrators, the caller is no admin, or there is no
     /// leader.
-    pub async fn revoke_token(
-        &self,
-        caller: &Caller,
-        id: &str,
-    ) -> Result<(bool, u64), ServiceError> {
+    pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<bool, ServiceError> {
         caller.may_administer()?;
         self.catch_up(caller).await?;
         let revoke = RevokeToken {
@@ -110,11 +131,8 @@ impl Service {
             while_valid: self.other_admins(id)?,
             cancels_statements: true,
         };
-        let applied = self
-            .propose(caller, command::Kind::RevokeToken(revoke))
-            .await?;
-        let changed = matches!(applied, applied::Result::Done(done) if done.changed);
-        Ok((changed, self.applied_index()))
+        self.change_on_all_nodes(caller, command::Kind::RevokeToken(revoke))
+            .await
     }
 
     /// Returns the ids of all valid tokens of administrators except `id`. The command that revokes `id` contains this
@@ -134,16 +152,13 @@ impl Service {
         }
         let now_ms = self.now_ms();
         let all: Vec<_> = self.view(|registry| {
-            let is_first = admins(registry).count() == 1;
-            let valid = registry.tokens().filter(|token| {
-                let is_over = token.expires_at_ms != 0 && token.expires_at_ms <= now_ms;
-                // The bootstrap token is no longer valid once another administrator's token has been created.
-                let has_ended = token.id == BOOTSTRAP && !is_first;
-                token.revoked_at_ms == 0 && !is_over && !has_ended
+            let valid = registry.tokens().filter(|it| {
+                is_active(registry, it) && !it.has_ended(now_ms) && !registry.is_disabled(&it.user)
             });
             let admins = valid.filter(|token| {
-                let by_user = !is_built_in_user(&token.user)
-                    && self.role("", &token.user, &token.groups) == Role::Admin;
+                let by_user = token.role != READER
+                    && !is_built_in_user(&token.user)
+                    && self.role("", &token.user, &registry.groups_of_token(token)) == Role::Admin;
                 by_user || token.role == Role::Admin.label()
             });
             admins.map(|token| token.id.clone()).collect()
@@ -192,6 +207,40 @@ pub(crate) fn admins(registry: &Registry) -> impl Iterator<Item = &TokenRecord> 
     tokens.filter(|token| token.role == Role::Admin.label())
 }
 
+/// Whether a token is neither revoked nor replaced. The bootstrap token counts as replaced as soon as any administrator
+/// gets a token.
+pub(crate) fn is_active(registry: &Registry, token: &TokenRecord) -> bool {
+    let is_replaced = || token.id == BOOTSTRAP && admins(registry).count() != 1;
+    token.revoked_at_ms == 0 && !is_replaced()
+}
+
+/// A token as operators see it.
+pub(crate) fn describe_token(registry: &Registry, token: &TokenRecord, now_ms: u64) -> Token {
+    let state = if !is_active(registry, token) {
+        "revoked"
+    } else if token.has_ended(now_ms) {
+        "expired"
+    } else if registry.is_disabled(&token.user) {
+        "disabled"
+    } else {
+        "valid"
+    };
+    Token {
+        id: token.id.clone(),
+        name: token.name.clone(),
+        user: token.user.clone(),
+        state: state.to_owned(),
+        groups: registry.groups_of_token(token),
+        withheld_groups: token.withheld_groups.clone(),
+        role: token.role.clone(),
+        created_at_ms: token.created_at_ms,
+        created_by: token.created_by.clone(),
+        last_used_at_ms: token.last_used_at_ms,
+        expires_at_ms: token.expires_at_ms,
+        revoked_at_ms: token.revoked_at_ms,
+    }
+}
+
 /// Splits a token of Libra into its id and its secret; `None` if the token has another form.
 pub(crate) fn parts(token: &str) -> Option<(&str, &str)> {
     token.strip_prefix(PREFIX)?.split_once('_')
@@ -207,22 +256,27 @@ pub(crate) fn is_built_in_user(name: &str) -> bool {
     [BOOTSTRAP, FIRST_ADMIN, LIBRA].contains(&name) || name == UserName::anonymous().as_str()
 }
 
-fn validate(new: &NewToken) -> Result<(), ServiceError> {
-    let mut errors = Vec::new();
-    if is_built_in_user(&new.user) {
+/// Why a user cannot have this name; `None` if the name is allowed.
+pub(crate) fn user_name_error(field: &str, name: &str) -> Option<FieldError> {
+    if is_built_in_user(name) {
         let allowed = "a name that Libra does not use itself, as it does `admin`, `anonymous`, `bootstrap` and `libra`";
-        errors.push(FieldError::new("user", &*new.user, allowed));
+        return Some(FieldError::new(field, name, allowed));
     }
-    if let Err(error) = new.user.parse::<UserName>() {
-        errors.push(FieldError::new("user", &*new.user, error.allowed));
-    }
-    let fits = |name: &&String| {
-        !name.is_empty() && name.len() <= MAX_GROUP_BYTES && !name.contains(char::is_control)
-    };
-    if let Some(group) = new.groups.iter().find(|group| !fits(group)) {
-        let allowed = format!("names of 1 to {MAX_GROUP_BYTES} bytes");
-        errors.push(FieldError::new("groups", &**group, allowed));
-    }
+    let error = name.parse::<UserName>().err()?;
+    Some(FieldError::new(field, name, error.allowed))
+}
+
+/// Why a group or a token cannot have this name; `None` if the name is allowed.
+pub(crate) fn name_error(field: &str, name: &str) -> Option<FieldError> {
+    let fits = (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control);
+    let allowed = || format!("names of 1 to {MAX_NAME_BYTES} bytes, without control characters");
+    (!fits).then(|| FieldError::new(field, name, allowed()))
+}
+
+fn validate(new: &NewToken) -> Result<(), ServiceError> {
+    let mut errors = Vec::from_iter(user_name_error("user", &new.user));
+    errors.extend(name_error("name", &new.name).filter(|_| !new.name.is_empty()));
+    errors.extend(new.groups.iter().find_map(|it| name_error("groups", it)));
     let roles = ["", Role::Admin.label(), Role::Viewer.label(), READER];
     if !roles.contains(&new.role.as_str()) {
         errors.push(FieldError::new(
@@ -268,6 +322,7 @@ mod tests {
             for role in ["", "admin"] {
                 let new = NewToken {
                     user: user.to_owned(),
+                    name: String::new(),
                     groups: Vec::new(),
                     role: role.to_owned(),
                     lifetime: None,
@@ -285,6 +340,7 @@ mod tests {
     fn everything_wrong_is_named_at_once() {
         let new = NewToken {
             user: "a b".to_owned(),
+            name: String::new(),
             groups: vec![String::new()],
             role: "root".to_owned(),
             lifetime: Some(MAX_LIFETIME * 2),

@@ -52,6 +52,8 @@ impl Service {
             settings: self.compared_settings(),
             unchosen_settings: self.view(unchosen_settings),
             settings_version: self.view(version),
+            avoidable_limits: self.avoidable_limits(),
+            withheld_groups: self.withheld_groups(),
             components: self.components(),
             ready: ready.is_ok(),
             not_ready_reason: ready.err().unwrap_or_default().to_owned(),

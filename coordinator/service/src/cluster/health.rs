@@ -1,13 +1,12 @@
 //! Health of the node and its components.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
-use libra_proto::registry::NodeState;
-use libra_proto::types::{NodeId, SessionId};
-use libra_raft::registry::{Registry, SHARED_SESSION};
+use libra_proto::registry::{NodeRecord, NodeState};
 use serde_json::Value;
 
-use crate::{Caller, Service};
+use crate::{BackgroundService, Caller, Service};
 
 /// Health of one component of the node.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -66,31 +65,21 @@ impl Service {
         let node_id = self.options().node_id;
         let read = self.catch_up(caller).await;
         read.map_err(|_| "no leader answers")?;
-        self.view(|registry| match registry.settings() {
-            // An unregistered node cannot get sessions, and operators cannot address it.
-            _ if registry.node(node_id).is_none() => Err("the node is not registered"),
-            _ if is_draining(registry, node_id) => Err("the node is drained"),
-            None => Err("the registry has no settings yet"),
-            // Statements would be refused, because their pool does not exist.
-            Some(_) if registry.pools().next().is_none() => Err("the pools are not created yet"),
-            Some(_) if lacks_first_session(registry) => {
-                Err("the shared session is not created yet")
-            }
+        // After a restart the registry looks complete, but the node's file may still change it.
+        if !self.inner.has_started.load(Ordering::Acquire) {
+            return Err("the node is starting");
+        }
+        match self.view(|registry| registry.node(node_id).map(NodeRecord::state)) {
+            None => Err("the node is not registered"),
+            Some(NodeState::Draining) => Err("the node is drained"),
             Some(_) => Ok(()),
-        })
+        }
     }
 }
 
-fn is_draining(registry: &Registry, node_id: NodeId) -> bool {
-    let node = registry.node(node_id);
-    node.is_some_and(|node| node.state() == NodeState::Draining)
-}
-
-/// Whether a new cluster still has to create its shared session. A later change of `session.default` must not make all
-/// nodes unready.
-fn lacks_first_session(registry: &Registry) -> bool {
-    let id = SHARED_SESSION.parse::<SessionId>();
-    registry.has_shared_session()
-        && !registry.has_accepted_statements()
-        && id.is_ok_and(|id| registry.session(&id).is_none())
+impl BackgroundService {
+    /// Records that the node is registered, and that the registry has what its file adds. Before that, it is not ready.
+    pub fn mark_started(&self) {
+        self.inner.has_started.store(true, Ordering::Release);
+    }
 }

@@ -264,7 +264,7 @@ impl ActiveRestore<'_> {
         Ok(RestoreResponse {
             tokens: self.counted.tokens,
             tokens_left_out: self.counted.tokens_left_out,
-            ends_own_token: identity.is_some_and(|it| self.service.is_revoked(it)),
+            ends_own_token: identity.is_some_and(|it| self.service.revocation(it).is_some()),
             info,
             sessions: restored.sessions,
             statements: restored.statements + self.n_past,

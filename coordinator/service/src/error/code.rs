@@ -156,6 +156,16 @@ table! {
         "make a new backup; this file cannot be restored";
     TokenNotFound: "token-not-found", 404, "No such token",
         "`libra admin tokens list` shows the tokens";
+    UserNotFound: "user-not-found", 404, "No such user",
+        "`libra admin users list` shows the users";
+    GroupNotFound: "group-not-found", 404, "No such group",
+        "`libra admin groups list` shows the groups";
+    UserDisabled: "user-disabled", 403, "The user is disabled",
+        "an administrator can change that: libra admin users enable NAME";
+    ExternalGroup: "external-group", 409, "Libra does not keep this membership",
+        "`libra admin users disable NAME` locks a user out at once";
+    OwnAccount: "own-account", 409, "Administrators cannot lock themselves out",
+        "another administrator must do it";
     /// No node with this id is registered.
     NodeNotFound: "node-not-found", 404, "No such node",
         "`libra admin nodes list` shows the nodes";
@@ -198,7 +208,7 @@ table! {
         "add --other-cluster to restore it into this cluster anyway";
     /// The cluster's feature level is too low for the request.
     FeatureLevel: "feature-level", 409, "The feature level is too low",
-        "update all nodes of this cluster to the version of the backup";
+        "update all nodes of this cluster; `libra admin nodes list` shows their versions";
     /// The node cannot write a snapshot now.
     NoSnapshot: "no-snapshot", 409, "No snapshot was written";
     /// The session has moved since the caller read its epoch.

@@ -103,7 +103,27 @@ pub struct ServiceError {
     pub is_hidden: bool,
 }
 
+/// The name of the detail in [`ServiceError::disabled`].
+const DISABLED_USER: &str = "disabled_user";
+
 impl ServiceError {
+    /// The refusal of a genuine credential whose user is disabled.
+    pub(crate) fn disabled(user: &str) -> Self {
+        Self::new(
+            ErrorCode::Unauthenticated,
+            format!("the user `{user}` is disabled"),
+        )
+        .with(DISABLED_USER, user)
+    }
+
+    /// The user, if a credential was refused because its user is disabled.
+    pub fn disabled_user(&self) -> Option<&str> {
+        self.details
+            .iter()
+            .find(|(name, _)| *name == DISABLED_USER)
+            .map(|(_, user)| user.as_str())
+    }
+
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         let is_temporary = matches!(code.kind().status, 429 | 503)
             || matches!(

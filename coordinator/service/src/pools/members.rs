@@ -3,8 +3,10 @@
 //! The lists that `libra admin pools set` has stored for a pool take precedence over `libra.security.pools` and
 //! `libra.scheduler.default-pools` in the configuration file of the node.
 
+use libra_proto::admin::AvoidableLimit;
 use libra_proto::registry::{Members, PoolRecord};
 
+use super::avoidable::avoidable_limits;
 use crate::{Caller, ErrorCode, PoolChange, Role, Service, ServiceError};
 
 impl Service {
@@ -14,7 +16,10 @@ impl Service {
     }
 
     /// Checks that the caller may use the pool.
-    pub(crate) fn check_pool(&self, caller: &Caller, pool: &str) -> Result<(), ServiceError> {
+    ///
+    /// # Errors
+    /// When the pool is closed to the caller.
+    pub fn check_pool(&self, caller: &Caller, pool: &str) -> Result<(), ServiceError> {
         let identity = caller.identity().filter(|it| it.role != Role::Admin);
         let Some(identity) = identity else {
             return Ok(());
@@ -41,7 +46,7 @@ impl Service {
     /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
     /// pool that lists one of the user's groups.
     pub fn default_pool(&self, caller: &Caller) -> String {
-        let (user, groups) = (caller.user().as_str(), caller.groups());
+        let (user, groups) = (caller.user().as_str(), self.statement_access(caller).groups);
         let in_file = self.inner.options.config.scheduler.default_pools.get(user);
         self.view(|registry| {
             let of = |is_member: &dyn Fn(&Members) -> bool| {
@@ -78,6 +83,19 @@ impl Service {
             default_for: Some(pool.default_for.clone().unwrap_or_else(default_for)),
             ..pool.clone()
         }
+    }
+
+    /// The limits of pools that users can avoid by naming another pool.
+    pub(crate) fn avoidable_limits(&self) -> Vec<AvoidableLimit> {
+        let checks_members = self.requires_authentication();
+        let (pools, users): (Vec<_>, Vec<_>) = self.view(|registry| {
+            let users = registry.users().filter(|it| !it.is_disabled());
+            (
+                registry.pools().map(|it| self.with_members(it)).collect(),
+                users.map(|it| (it.user.clone(), it.all_groups())).collect(),
+            )
+        });
+        avoidable_limits(&pools, &users, checks_members)
     }
 
     /// Replaces the lists of members that `change` contains.

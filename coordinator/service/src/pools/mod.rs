@@ -1,5 +1,6 @@
 //! Use cases: read and change pools.
 
+mod avoidable;
 pub(crate) mod members;
 
 use std::collections::BTreeMap;

@@ -83,6 +83,18 @@ impl Service {
         })
     }
 
+    /// Proposes a change of tokens, users or groups, and waits until it counts on all nodes. Returns whether something
+    /// has changed.
+    pub(crate) async fn change_on_all_nodes(
+        &self,
+        caller: &Caller,
+        kind: command::Kind,
+    ) -> Result<bool, ServiceError> {
+        let applied = self.propose(caller, kind).await?;
+        self.inner.registry.handle.wait_applied_by_all().await;
+        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+    }
+
     /// Does the same as `propose`, but if the registry refuses the command, returns `Ok(Err(..))`. Repeated proposals
     /// are safe: the registry recognizes the command by its request id or by an id inside it, and applies it once.
     pub(crate) async fn try_propose(

@@ -6,6 +6,7 @@ pub(crate) mod losses;
 pub(crate) mod moves;
 pub(crate) mod names;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -247,6 +248,35 @@ impl Service {
                 sessions,
                 total: matching(None).count(),
             }
+        }))
+    }
+
+    /// Returns sessions that match the filter: open ones first, and among equals the one used last. A busy session is in
+    /// use now. Skips `skipped` sessions, and returns at most `limit`, with the number of all that match.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn sessions_by_last_use(
+        &self,
+        caller: &Caller,
+        filter: &SessionFilter,
+        skipped: usize,
+        limit: usize,
+    ) -> Result<(Vec<SessionSnapshot>, usize), ServiceError> {
+        self.catch_up(caller).await?;
+        Ok(self.view(|registry| {
+            let mut all: Vec<_> = registry.sessions_after(None).collect();
+            all.retain(|it| is_listed(registry, caller, it) && filter.matches(registry, it));
+            all.sort_by_cached_key(|it| {
+                let is_busy = shown_state(registry, it) == admin::SessionState::Busy;
+                Reverse((it.state().is_live(), is_busy, it.last_activity_ms))
+            });
+            let page = all.iter().skip(skipped).take(limit).map(|record| {
+                let mut session = self.session_snapshot(registry, record);
+                session.active.retain(|it| caller.sees(&it.user));
+                session
+            });
+            (page.collect(), all.len())
         }))
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use libra_actors::spark::{CallObserver, Endpoint, EndpointError, Unusable};
 use libra_config::Config;
-use libra_proto::registry::{Driver, EndpointRecord, Mode, ServerRecord, ServerState};
+use libra_proto::registry::{Driver, EndpointRecord, Members, Mode, ServerRecord, ServerState};
 use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
@@ -35,6 +35,7 @@ struct Inner {
     own: Vec<Endpoint>,
     /// Whether `spark.launch.master` is set.
     has_master: bool,
+    admins: Members,
     observer: Option<Arc<dyn CallObserver>>,
     /// What the plug-ins must know, by server group.
     states: Mutex<BTreeMap<String, Arc<PluginState>>>,
@@ -116,13 +117,14 @@ impl Endpoints {
     pub fn new(
         raft: Handle,
         own: Vec<Endpoint>,
-        has_master: bool,
+        config: &Config,
         observer: Option<Arc<dyn CallObserver>>,
     ) -> Self {
         Self(Arc::new(Inner {
             raft,
             own,
-            has_master,
+            has_master: config.spark.launch.master.is_some(),
+            admins: config.security.admins.clone(),
             observer,
             states: Mutex::default(),
             catalogs: Mutex::default(),
@@ -264,7 +266,13 @@ impl Endpoints {
     fn state_of(&self, group: &str) -> Arc<PluginState> {
         let mut states = self.0.states.lock();
         let state = states.entry(group.to_owned());
-        Arc::clone(state.or_insert_with(|| Arc::new(PluginState::new(self.0.raft.clone(), group))))
+        Arc::clone(state.or_insert_with(|| {
+            Arc::new(PluginState::new(
+                self.0.raft.clone(),
+                group,
+                self.0.admins.clone(),
+            ))
+        }))
     }
 
     /// Forgets the health of all other servers.

@@ -11,3 +11,4 @@ pub(crate) mod placement;
 pub(crate) mod plugin_state;
 pub(crate) mod promises;
 pub(crate) mod server_groups;
+pub(crate) mod status;

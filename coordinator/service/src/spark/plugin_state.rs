@@ -7,7 +7,7 @@ use libra_actors::spark::{
     StateSource,
 };
 use libra_proto::admin::SchedulingMode;
-use libra_proto::registry::{self, Grant, RightsMode};
+use libra_proto::registry::{self, Grant, Members, RightsMode};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -17,6 +17,8 @@ pub(crate) struct PluginState {
     raft: Handle,
     /// The server group whose servers get this state.
     group: String,
+    /// The administrators of the configuration.
+    admins: Members,
     last: Mutex<Last>,
 }
 
@@ -28,13 +30,14 @@ struct Last {
 }
 
 impl PluginState {
-    pub(crate) fn new(raft: Handle, group: &str) -> Self {
-        let state = Arc::new(raft.view(|registry| state_of(registry, group)));
+    pub(crate) fn new(raft: Handle, group: &str, admins: Members) -> Self {
+        let state = Arc::new(raft.view(|registry| state_of(registry, group, &admins)));
         let seen = state.revision;
         let last = Mutex::new(Last { seen, state });
         Self {
             raft,
             group: group.to_owned(),
+            admins,
             last,
         }
     }
@@ -44,9 +47,9 @@ impl StateSource for PluginState {
     fn present(&self) -> Arc<PushedState> {
         let mut last = self.last.lock();
         let is_new = |registry: &Registry| revision_of(registry) > last.seen;
-        let new = self
-            .raft
-            .view(|registry| is_new(registry).then(|| state_of(registry, &self.group)));
+        let new = self.raft.view(|registry| {
+            is_new(registry).then(|| state_of(registry, &self.group, &self.admins))
+        });
         if let Some(new) = new {
             last.seen = new.revision;
             let old = &last.state;
@@ -70,7 +73,7 @@ pub(crate) fn lock_place(registry: &Registry) -> Option<LockPlace> {
     })
 }
 
-fn state_of(registry: &Registry, group: &str) -> PushedState {
+fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
     let pools = registry.pools().map(|pool| PushedPool {
         name: pool.name.clone(),
         weight: pool.weight,
@@ -97,9 +100,10 @@ fn state_of(registry: &Registry, group: &str) -> PushedState {
         .iter()
         .filter_map(|grant| grant.to.strip_prefix("group "));
     let users = registry.users().map(|user| PushedUser {
+        is_disabled: user.is_disabled(),
         name: user.user.clone(),
-        groups: user.groups.clone(),
-        is_admin: user.is_admin,
+        groups: user.all_groups(),
+        is_admin: user.access(admins).is_admin,
     });
     PushedState {
         revision: revision_of(registry),

@@ -75,7 +75,7 @@ impl Service {
     }
 
     /// The servers that can run statements, with their names.
-    fn all_servers(&self) -> Vec<(String, Client)> {
+    pub(crate) fn all_servers(&self) -> Vec<(String, Client)> {
         let endpoints = &self.options().endpoints;
         let names = endpoints.with_exclusive();
         let client = |name: String| {

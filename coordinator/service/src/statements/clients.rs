@@ -21,6 +21,7 @@ use crate::sessions::conf::check_conf;
 use crate::sessions::names::session_id_of;
 use crate::spark::placement::is_launch_key;
 use crate::statements::canonical::body_hash;
+use crate::statements::dbt::label_dbt_statement;
 use crate::statements::tags::check_tags;
 use crate::{Caller, ErrorCode, NewSession, Service, ServiceError};
 
@@ -405,7 +406,7 @@ impl Service {
         check_tags(&operation.statement_tags)
             .map_err(|error| ServiceError::invalid_fields(vec![error]))?;
         let process = &self.inner.options.process.identity;
-        let submit = Submit {
+        let mut submit = Submit {
             session_id: operation.session.to_string(),
             user: caller.user.to_string(),
             pool: operation.pool,
@@ -417,6 +418,7 @@ impl Service {
             source: StatementSource::Connect.into(),
             credential: caller.credential(),
             access: Some(Box::new(self.statement_access(caller))),
+            sender: caller.identity().map(|it| Box::new(it.to_use())),
             failed: operation.failed.map(Box::new),
             forwarded: Some(Box::new(Forwarded {
                 reattachable: operation.reattachable,
@@ -431,6 +433,7 @@ impl Service {
             })),
             ..Submit::default()
         };
+        label_dbt_statement(&mut submit);
         let applied = self.propose(caller, command::Kind::Submit(submit)).await?;
         let applied::Result::Submitted(submitted) = applied else {
             return Err(ServiceError::internal("the registry returned no statement"));

@@ -1,11 +1,14 @@
 //! Lists of statements: recent ones from the registry, older ones from the history.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use libra_proto::registry::StatementRecord;
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::Registry;
-use libra_storage::history::{HistoryError, PAGE_CODE_BYTES, RunTime, Search, run_time_ms};
+use libra_storage::history::{
+    HistoryError, LoadReport, Loads, PAGE_CODE_BYTES, RunTime, Search, TableUser, run_time_ms,
+};
 use libra_storage::live::LiveStatus;
 
 use crate::sessions::names::{is_in_session, names_default};
@@ -146,6 +149,54 @@ impl Service {
             .registry
             .history
             .run_times(search)
+            .await
+            .map_err(unreadable)
+    }
+
+    /// Returns who has read and written the table with this full name, the latest use first. A caller who sees only
+    /// their own statements gets only their own uses.
+    ///
+    /// # Errors
+    /// When the history cannot be read.
+    pub async fn table_users(
+        &self,
+        caller: &Caller,
+        table: &str,
+    ) -> Result<Vec<TableUser>, ServiceError> {
+        let users = self.inner.registry.history.table_users(table).await;
+        let mut users = users.map_err(unreadable)?;
+        users.retain(|it| caller.sees(&it.user));
+        Ok(users)
+    }
+
+    /// Returns how many statements of each pool ran and waited. Like the present load of pools, it is no secret.
+    /// [`LoadReport`] describes the arguments.
+    ///
+    /// # Errors
+    /// When there is no leader, or the history cannot be read.
+    pub async fn loads(
+        &self,
+        caller: &Caller,
+        period_ms: Range<u64>,
+        step_ms: u64,
+    ) -> Result<Loads, ServiceError> {
+        self.catch_up(caller).await?;
+        let recent = self.view(|registry| {
+            registry
+                .newer_than(self.boundary(registry))
+                .into_iter()
+                .cloned()
+                .collect()
+        });
+        let report = LoadReport {
+            period_ms,
+            step_ms,
+            recent,
+        };
+        self.inner
+            .registry
+            .history
+            .loads(report)
             .await
             .map_err(unreadable)
     }

@@ -1,7 +1,9 @@
 //! Use cases: read, await and cancel statements.
 
+pub(crate) mod agents;
 pub(crate) mod canonical;
 pub(crate) mod clients;
+pub(crate) mod dbt;
 pub(crate) mod history;
 pub(crate) mod profile;
 pub(crate) mod reuse;

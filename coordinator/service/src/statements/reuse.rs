@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use libra_api::SubmitRequest;
-use libra_proto::registry::{Reuse, StatementRecord, StatementState};
+use libra_proto::registry::{Reuse, StatementRecord, StatementSource, StatementState};
 use libra_proto::sql::{is_query, may_name_table};
 use libra_proto::types::JobId;
 use serde_json::json;
@@ -31,7 +31,11 @@ pub struct ReuseSummary {
 
 impl Service {
     /// `None` if the statement is no query.
-    pub(crate) fn wanted_reuse(&self, request: &SubmitRequest) -> Option<Box<Reuse>> {
+    pub(crate) fn wanted_reuse(
+        &self,
+        request: &SubmitRequest,
+        source: StatementSource,
+    ) -> Option<Box<Reuse>> {
         if !is_query(&request.code) {
             return None;
         }
@@ -43,7 +47,7 @@ impl Service {
             let query = json!([
                 request.code,
                 request.parameters,
-                limits.max_rows,
+                limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX)),
                 limits.max_bytes
             ]);
             reuse.query = format!("{:032x}", xxh3_128(query.to_string().as_bytes()));

@@ -19,6 +19,7 @@ use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 use uuid::Uuid;
 
+use crate::statements::dbt::label_dbt_statement;
 use crate::statements::tags::check_tags;
 use crate::{
     Allowed, Caller, ErrorCode, FieldError, NewClientSession, Service, ServiceError,
@@ -95,6 +96,10 @@ impl Service {
         }
         let creates = submit.create_if_missing.is_some();
         let shared = submit.session_id == SHARED_SESSION && !creates;
+        let (operation_id, has_key) = (
+            submit.operation_id.clone(),
+            !submit.idempotency_key.is_empty(),
+        );
         let proposing = self.propose_submit(caller, submit);
         let response = Box::pin(proposing).instrument(span.clone()).await;
         let submitted = match response {
@@ -122,7 +127,8 @@ impl Service {
         };
         Ok(Submitted {
             statement,
-            replayed: submitted.replayed,
+            // The registry also knows a command that this call has proposed twice.
+            replayed: submitted.replayed && has_key && record.operation_id != operation_id,
             session_reset_ms: submitted.session_reset_ms,
             session_moved_ms: submitted.session_moved_ms,
         })
@@ -303,7 +309,7 @@ impl Service {
         submission: Submission,
     ) -> Result<Submit, ServiceError> {
         let request = submission.request;
-        let reuse = self.wanted_reuse(&request);
+        let reuse = self.wanted_reuse(&request, submission.source);
         let pool = request.pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;
         let mode = self.mode(caller).await?;
@@ -348,6 +354,8 @@ impl Service {
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
         let refused = job_property_set_by(&request.code);
+        let mut access = self.statement_access(caller);
+        access.is_reader |= caller.only_reads;
         let mut submit = Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
             session_id: session.to_string(),
@@ -375,10 +383,12 @@ impl Service {
                 caller.only_session_of(mode)
             },
             credential: caller.credential(),
-            access: Some(Box::new(self.statement_access(caller))),
+            access: Some(Box::new(access)),
+            sender: caller.identity().map(|it| Box::new(it.to_use())),
             reuse,
             ..Submit::default()
         };
+        label_dbt_statement(&mut submit);
         if !is_client && mode != Mode::Isolated {
             self.send_to_default(caller, &mut submit)?;
         }

@@ -14,3 +14,11 @@ pub(crate) fn check_tags(tags: &[String]) -> Result<(), FieldError> {
     let allowed = format!("at most {MAX_TAGS} texts of 1 to {MAX_TAG_CHARS} characters");
     Err(FieldError::new("tags", tags.join(", "), allowed))
 }
+
+/// Adds a tag that Libra has made, cut to the allowed length. Does nothing if the list is full.
+pub(crate) fn add_tag(tags: &mut Vec<String>, tag: &str) {
+    let tag: String = tag.chars().take(MAX_TAG_CHARS).collect();
+    if tags.len() < MAX_TAGS && !tags.contains(&tag) {
+        tags.push(tag);
+    }
+}

@@ -1,9 +1,11 @@
 //! What statements consume in Spark.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use libra_proto::registry::Usage;
-use libra_storage::history::{NamedUsage, UsageBy, UsageReport};
+use libra_storage::history::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
 
 use crate::{Caller, Service, ServiceError};
 
@@ -14,6 +16,30 @@ pub struct MeasuredUsage {
     /// Whether tasks of the statement still run. They can outlive the statement.
     pub has_tasks: bool,
 }
+
+/// What each sum of usage belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Grouping {
+    /// The history has these sums.
+    Stored(UsageBy),
+    /// A user counts for each group that they are in now.
+    UserGroup,
+}
+
+/// The name of the sum for users who are in no group.
+const NO_GROUP: &str = "(no group)";
+
+/// The usage of a period, and of each of its days.
+#[derive(Debug, Clone, Default)]
+pub struct DailyUsage {
+    /// The longest core time first.
+    pub sums: Vec<NamedUsage>,
+    /// For each day: the core times of the first sums, and then that of all the others together.
+    pub days: DailyCoreTimes,
+}
+
+/// A sum, and the names of the stored sums that it consists of.
+type SumWithParts = (NamedUsage, Vec<String>);
 
 impl Service {
     /// Returns what a statement has consumed so far. `None` if it had no tasks and used no table yet, or if Spark has no
@@ -45,7 +71,7 @@ impl Service {
             .then_some(measured)
     }
 
-    /// Sums up what statements have consumed, for each user, pool or tag. Sorted by core time, longest first.
+    /// Sums up what statements have consumed, for each user, group, pool or tag. Sorted by core time, longest first.
     ///
     /// A statement counts on the day (UTC) on which it ended. Every day that overlaps `period_ms` is included in full.
     /// `period_ms` is in milliseconds since the Unix epoch. A caller who sees only their own statements gets only their
@@ -56,16 +82,92 @@ impl Service {
     pub async fn usage(
         &self,
         caller: &Caller,
-        by: UsageBy,
+        by: Grouping,
         period_ms: Range<u64>,
     ) -> Result<Vec<NamedUsage>, ServiceError> {
-        self.catch_up(caller).await?;
-        let report = UsageReport {
-            by,
-            user: caller.sees_only().map(ToString::to_string),
-            period_ms,
-        };
-        let usage = self.inner.registry.history.usage(report).await;
-        usage.map_err(ServiceError::internal)
+        let sums = self.sums(caller, by, period_ms).await?;
+        Ok(sums.into_iter().map(|(sum, _)| sum).collect())
     }
+
+    /// Like [`Service::usage`], with the daily core times of the first `named` sums.
+    ///
+    /// # Errors
+    /// When there is no leader, or the history cannot be read.
+    pub async fn daily_usage(
+        &self,
+        caller: &Caller,
+        by: Grouping,
+        period_ms: Range<u64>,
+        named: usize,
+    ) -> Result<DailyUsage, ServiceError> {
+        let sums = self.sums(caller, by, period_ms.clone()).await?;
+        let (sums, mut parts): (Vec<_>, Vec<_>) = sums.into_iter().unzip();
+        let others = parts.split_off(named.min(parts.len())).concat();
+        parts.push(others);
+        let days = self
+            .inner
+            .registry
+            .history
+            .daily_core_times(report(caller, by, period_ms), parts)
+            .await;
+        Ok(DailyUsage {
+            sums,
+            days: days.map_err(ServiceError::internal)?,
+        })
+    }
+
+    async fn sums(
+        &self,
+        caller: &Caller,
+        by: Grouping,
+        period_ms: Range<u64>,
+    ) -> Result<Vec<SumWithParts>, ServiceError> {
+        self.catch_up(caller).await?;
+        let stored = self
+            .inner
+            .registry
+            .history
+            .usage(report(caller, by, period_ms))
+            .await;
+        let stored = stored.map_err(ServiceError::internal)?;
+        Ok(match by {
+            Grouping::Stored(_) => stored
+                .into_iter()
+                .map(|it| (it.clone(), vec![it.name]))
+                .collect(),
+            Grouping::UserGroup => {
+                self.view(|registry| by_group(&stored, |user| registry.groups_of(user)))
+            }
+        })
+    }
+}
+
+fn report(caller: &Caller, by: Grouping, period_ms: Range<u64>) -> UsageReport {
+    UsageReport {
+        by: match by {
+            Grouping::Stored(by) => by,
+            Grouping::UserGroup => UsageBy::User,
+        },
+        user: caller.sees_only().map(ToString::to_string),
+        period_ms,
+    }
+}
+
+fn by_group(users: &[NamedUsage], groups_of: impl Fn(&str) -> Vec<String>) -> Vec<SumWithParts> {
+    let mut sums: BTreeMap<String, SumWithParts> = BTreeMap::new();
+    for user in users {
+        let mut groups = groups_of(&user.name);
+        if groups.is_empty() {
+            groups.push(NO_GROUP.to_owned());
+        }
+        for group in groups {
+            let (sum, members) = sums.entry(group.clone()).or_default();
+            sum.name = group;
+            sum.add(user);
+            members.push(user.name.clone());
+        }
+    }
+    let mut sums: Vec<_> = sums.into_values().collect();
+    sums.sort_by_key(|(sum, _)| Reverse(sum.usage.core_ms));
+    sums
 }

@@ -12,6 +12,8 @@ mod batch_table;
 mod batches;
 mod exchange;
 mod filter;
+mod index;
+mod load;
 mod profiles;
 mod record;
 mod search;
@@ -24,11 +26,13 @@ pub use search::PAGE_CODE_BYTES;
 pub use search::{RunTime, Search, SearchPage};
 pub use store::decode;
 pub use store::{History, HistoryError};
-pub use sums::{NamedUsage, UsageBy, UsageReport};
+pub use sums::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
 
 pub use batches::{BatchSearch, record_batches};
 pub use exchange::exchange;
 pub use filter::{CONDITIONS, Condition, STATES, StatementFilter, Values, run_time_ms};
+pub use index::TableUser;
+pub use load::{Load, LoadReport, Loads};
 pub use profiles::profile_of;
 pub use record::{record, record_usage};
 

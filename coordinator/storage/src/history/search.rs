@@ -8,14 +8,17 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, params_from_iter};
 
 use super::filter::StatementFilter;
-use super::store::{History, HistoryError, decode};
-use super::sums::{NamedUsage, UsageReport};
+use super::index::{self, TableUser};
+use super::load::{LoadReport, Loads};
+use super::store::{History, HistoryError, record_of};
+use super::sums::{DailyCoreTimes, NamedUsage, UsageReport};
 
 /// Maximum size of all statement texts on a page together, in bytes. A single longer statement is still returned.
 pub const PAGE_CODE_BYTES: usize = 16 << 20;
 /// A search first reads this many statements without the text index. For frequent words, this is faster than the
 /// index.
-const MAX_READ_WITHOUT_INDEX: usize = 2_000;
+const MAX_READ_WITHOUT_INDEX: i64 = 2_000;
+const NO_LIMIT: i64 = -1;
 /// Number of letters in each entry of the text index.
 const GROUP_LETTERS: usize = 3;
 
@@ -72,10 +75,10 @@ impl History {
     /// When the history's file cannot be read.
     pub async fn run_times(&self, search: Search) -> Result<Vec<RunTime>, HistoryError> {
         self.read(move |connection| {
-            let SqlCondition { sql, values } = search.sql_condition();
+            let Selection { sql, values, .. } = search.selection(connection, None)?;
             let failed = StatementState::Failed as i32;
             let sql = format!(
-                "SELECT user, count(*), sum(state = {failed}), sum(ran_ms) FROM statements WHERE {sql}
+                "SELECT user, count(*), sum(state = {failed}), sum(ran_ms) {sql}
                  GROUP BY user ORDER BY sum(ran_ms) DESC, user LIMIT {}",
                 search.limit
             );
@@ -102,6 +105,56 @@ impl History {
         self.read(move |connection| Ok(report.run(connection)?))
             .await
     }
+
+    /// Returns the core time of each day, for each of several sets of users, pools or tags. `sets` must not be empty.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn daily_core_times(
+        &self,
+        report: UsageReport,
+        sets: Vec<Vec<String>>,
+    ) -> Result<DailyCoreTimes, HistoryError> {
+        self.read(move |connection| Ok(report.by_day(connection, &sets)?))
+            .await
+    }
+
+    /// Returns how many statements of each pool ran and waited.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn loads(&self, report: LoadReport) -> Result<Loads, HistoryError> {
+        self.read(move |connection| Ok(report.run(connection)?))
+            .await
+    }
+
+    /// Returns who has read and written the table with this full name, the latest use first.
+    ///
+    /// # Errors
+    /// When the history's file cannot be read.
+    pub async fn table_users(&self, table: &str) -> Result<Vec<TableUser>, HistoryError> {
+        let table = table.to_lowercase();
+        self.read(move |connection| Ok(index::table_users(connection, &table)?))
+            .await
+    }
+}
+
+/// The query for the text index. `None` if the text is too short for it.
+fn text_query(text: &str) -> Option<String> {
+    let letters: Vec<char> = text.chars().collect();
+    let groups = letters.windows(GROUP_LETTERS).map(|group| {
+        let group: String = group.iter().collect();
+        format!("\"{}\"", group.replace('"', "\"\""))
+    });
+    (letters.len() >= GROUP_LETTERS).then(|| groups.collect::<Vec<_>>().join(" AND "))
+}
+
+/// The clauses FROM and WHERE of a query, and the values for their placeholders.
+struct Selection {
+    sql: String,
+    values: Vec<Value>,
+    /// The column with the job's number by which the rows are already sorted.
+    job_column: &'static str,
 }
 
 /// An SQL condition with placeholders, and the values for them.
@@ -133,84 +186,102 @@ impl SearchPage {
 
 impl Search {
     fn run(&self, connection: &Connection) -> Result<SearchPage, HistoryError> {
-        let mut page = SearchPage::default();
         let states = &self.filter.states;
         if !states.is_empty() && !states.iter().any(|state| state.has_ended()) {
+            return Ok(SearchPage::default());
+        }
+        let selection = self.selection(connection, None)?;
+        let (page, is_complete) = self.collect(connection, selection, MAX_READ_WITHOUT_INDEX)?;
+        if is_complete {
             return Ok(page);
         }
-        if self.longest_first {
-            let SqlCondition { sql, values } = self.sql_condition();
-            let sql = format!(
-                "SELECT record FROM statements s JOIN records USING (job) WHERE {sql} ORDER BY ran_ms DESC"
-            );
-            self.collect(connection, &sql, values, usize::MAX, &mut page)?;
-            return Ok(page);
-        }
-        let letters: Vec<char> = self.filter.text.chars().collect();
-        let is_indexed = letters.len() >= GROUP_LETTERS;
-        let max = if is_indexed {
-            MAX_READ_WITHOUT_INDEX
-        } else {
-            usize::MAX
-        };
-        let sql_condition = self.sql_condition();
-        let sql = format!(
-            "SELECT record FROM statements s JOIN records USING (job) WHERE {} ORDER BY s.job DESC",
-            sql_condition.sql
-        );
-        let Some(reached) = self.collect(connection, &sql, sql_condition.values, max, &mut page)?
-        else {
-            return Ok(page);
-        };
-        let groups = letters.windows(GROUP_LETTERS).map(|group| {
-            let group: String = group.iter().collect();
-            format!("\"{}\"", group.replace('"', "\"\""))
-        });
-        let mut sql_condition = self.sql_condition();
-        sql_condition.add("t.rowid <", reached.0.cast_signed());
-        sql_condition.add("texts MATCH", groups.collect::<Vec<_>>().join(" AND "));
-        // CROSS JOIN makes SQLite start with the text index.
-        let sql = format!(
-            "SELECT record FROM texts t CROSS JOIN statements s ON s.job = t.rowid JOIN records USING (job)
-             WHERE {} ORDER BY t.rowid DESC",
-            sql_condition.sql
-        );
-        self.collect(
-            connection,
-            &sql,
-            sql_condition.values,
-            usize::MAX,
-            &mut page,
-        )?;
-        Ok(page)
+        let selection = self.selection(connection, text_query(&self.filter.text))?;
+        Ok(self.collect(connection, selection, NO_LIMIT)?.0)
     }
 
-    /// Reads the statements that `sql` selects, and adds the matching ones to `page`. Stops after `max` statements,
-    /// and returns the last statement that was read. Returns `None` if it stopped earlier, because the page was full
-    /// or no statements were left.
+    /// Reads at most `max` of the selected statements, and returns a page of the matching ones. Also returns whether
+    /// that was enough, because the page is full or no statements are left.
     fn collect(
         &self,
         connection: &Connection,
-        sql: &str,
-        values: Vec<Value>,
-        max: usize,
-        page: &mut SearchPage,
-    ) -> Result<Option<JobId>, HistoryError> {
-        let mut query = connection.prepare_cached(sql)?;
-        let mut rows = query.query(params_from_iter(values))?;
-        let mut n_read = 0;
-        while let Some(row) = rows.next()? {
-            let record = decode(row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?)?;
-            let job = JobId(record.job);
+        selection: Selection,
+        max: i64,
+    ) -> Result<(SearchPage, bool), HistoryError> {
+        let Selection {
+            sql,
+            values,
+            job_column,
+        } = selection;
+        let order = if self.longest_first {
+            "ran_ms"
+        } else {
+            job_column
+        };
+        // Records are read one by one, because a sort would copy all of them.
+        let mut jobs = connection.prepare_cached(&format!(
+            "SELECT s.job {sql} ORDER BY {order} DESC LIMIT {max}"
+        ))?;
+        let mut records = connection.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
+        let (mut page, mut n_read) = (SearchPage::default(), 0);
+        for job in jobs.query_map(params_from_iter(values), |row| row.get::<_, u64>(0))? {
+            let record = records.query_row([job?], |row| Ok(record_of(row)))??;
             if self.filter.matches(&record, self.now_ms) && !page.push(record, self.limit) {
-                return Ok(None);
+                return Ok((page, true));
             }
             n_read += 1;
-            if n_read == max {
-                return Ok(Some(job));
-            }
         }
-        Ok(None)
+        Ok((page, n_read != max))
+    }
+
+    /// Selects the statements that may match. `text_query` is for the text index.
+    fn selection(
+        &self,
+        connection: &Connection,
+        text_query: Option<String>,
+    ) -> rusqlite::Result<Selection> {
+        let (filter, mut condition) = (&self.filter, self.sql_condition());
+        let mut labels = Vec::new();
+        if index::first_job(connection)? == 0 {
+            labels.extend(filter.tag.as_deref().map(index::tag_label));
+            labels.extend(
+                filter
+                    .table
+                    .as_ref()
+                    .map(|it| index::table_label(&it.to_lowercase())),
+            );
+        }
+        let is_of_one_user = filter.user.is_some() || self.owner.is_some();
+        // CROSS JOIN makes SQLite start with the table on its left.
+        let (tables, job_column) = if let Some(query) = text_query {
+            condition.add("texts MATCH", query);
+            (
+                "texts t CROSS JOIN statements s ON s.job = t.rowid",
+                "t.rowid",
+            )
+        } else if let Some(label) = labels.pop_if(|_| !is_of_one_user) {
+            condition.add("l.label =", label);
+            ("labels l CROSS JOIN statements s USING (job)", "l.job")
+        } else {
+            ("statements s", "s.job")
+        };
+        if let Some(before) = self.before {
+            condition.add(
+                &format!("{job_column} <"),
+                i64::try_from(before.0).unwrap_or(i64::MAX),
+            );
+        }
+        for label in labels {
+            condition.add(
+                "(SELECT TRUE FROM labels WHERE labels.job = s.job AND labels.label =",
+                label,
+            );
+            condition.sql.push(')');
+        }
+        Ok(Selection {
+            sql: format!("FROM {tables} WHERE {}", condition.sql),
+            values: condition.values,
+            job_column,
+        })
     }
 
     /// The conditions that can be checked with the table `statements`. The table has no texts and no tags.
@@ -244,9 +315,6 @@ impl Search {
             let at = sql_condition.values.len();
             sql_condition.add(&format!("(ended_ms, job) < (?{at},"), number(job.0));
             sql_condition.sql.push(')');
-        }
-        if let Some(before) = self.before {
-            sql_condition.add("job <", number(before.0));
         }
         sql_condition
     }

@@ -17,8 +17,9 @@ use prost::Message;
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use thiserror::Error;
 
+use super::index::{self, IndexWriter};
 use super::sums::Additions;
-use super::{batch_table, sums};
+use super::{batch_table, load, sums};
 use crate::{Disk, Interrupted, Threads};
 
 /// Maximum number of concurrent reads.
@@ -136,11 +137,31 @@ impl History {
         self.change(move |transaction| {
             let mut n_added = 0;
             let mut additions = Additions::default();
+            let mut index = IndexWriter::new(transaction)?;
             for statement in &statements {
-                n_added += usize::from(insert(transaction, statement, &mut additions)?);
+                n_added += usize::from(insert(transaction, statement, &mut additions, &mut index)?);
             }
             additions.write(transaction)?;
+            index.finish()?;
             Ok(n_added)
+        })
+        .await
+    }
+
+    /// Indexes at most `limit` of the statements that an older version has written. Returns whether some are left.
+    pub(super) async fn extend_index(&self, limit: usize) -> Result<bool, HistoryError> {
+        self.change(move |transaction| {
+            let mut query = transaction
+                .prepare("SELECT record FROM records WHERE job < ?1 ORDER BY job DESC LIMIT ?2")?;
+            let bounds = params![index::first_job(transaction)?, limit];
+            let records = query
+                .query_and_then(bounds, record_of)?
+                .collect::<Result<Vec<_>, _>>()?;
+            let first_job = records.last().map_or(0, |it| it.job);
+            let mut index = IndexWriter::down_to(transaction, first_job);
+            records.iter().try_for_each(|it| index.add(it))?;
+            index.finish()?;
+            Ok(first_job != 0)
         })
         .await
     }
@@ -162,6 +183,18 @@ impl History {
             let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
             let old =
                 "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3";
+            let index = IndexWriter::new(transaction)?;
+            let mut records =
+                transaction.prepare(&format!("SELECT record FROM records WHERE job IN ({old})"))?;
+            // A damaged record must not keep the history from shrinking.
+            for record in records
+                .query_and_then(params![beyond, before_ms, kept_from_ms], record_of)?
+                .flatten()
+            {
+                index.remove_names(&record)?;
+            }
+            index.finish()?;
+            load::trim(transaction)?;
             for table in ["texts", "records", "statements"] {
                 let key = if table == "texts" { "rowid" } else { "job" };
                 let delete = format!("DELETE FROM {table} WHERE {key} IN ({old})");
@@ -222,6 +255,11 @@ pub fn decode(record: &[u8]) -> Result<StatementRecord, HistoryError> {
     Ok(StatementRecord::decode(record)?)
 }
 
+/// Reads a row whose first column is a record.
+pub(super) fn record_of(row: &rusqlite::Row<'_>) -> Result<StatementRecord, HistoryError> {
+    decode(row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?)
+}
+
 fn open_or_replace(path: &Path) -> Result<Connection, HistoryError> {
     match open(path) {
         Err(HistoryError::Sqlite(error)) if is_damage(&error) => {
@@ -259,6 +297,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
     }
     connection.execute_batch(sums::TABLES)?;
     connection.execute_batch(batch_table::TABLES)?;
+    index::open(&connection)?;
     Ok(connection)
 }
 
@@ -275,6 +314,7 @@ fn insert(
     transaction: &Transaction<'_>,
     statement: &StatementRecord,
     additions: &mut Additions,
+    index: &mut IndexWriter<'_>,
 ) -> Result<bool, HistoryError> {
     let ran_ms = match statement.started_at_ms {
         0 => 0,
@@ -294,10 +334,11 @@ fn insert(
         ran_ms,
     ])?;
     if added == 0 {
-        add_usage(transaction, statement, additions)?;
+        add_usage(transaction, statement, additions, index)?;
         return Ok(false);
     }
     additions.count(statement, 1);
+    index.add(statement)?;
     // The history keeps statements for a long time, so it never stores their secrets.
     let mut record = secrets::redact_statement(statement).into_owned();
     if let Some(result) = &mut record.result {
@@ -318,6 +359,7 @@ fn add_usage(
     transaction: &Transaction<'_>,
     statement: &StatementRecord,
     additions: &mut Additions,
+    index: &IndexWriter<'_>,
 ) -> Result<(), HistoryError> {
     if statement.usage_at_ms == 0 {
         return Ok(());
@@ -328,6 +370,7 @@ fn add_usage(
     if record.usage_at_ms != 0 {
         return Ok(());
     }
+    index.remove_names(&record)?;
     let record = StatementRecord {
         usage: statement.usage,
         usage_at_ms: statement.usage_at_ms,
@@ -338,5 +381,6 @@ fn add_usage(
     let mut update = transaction.prepare_cached("UPDATE records SET record = ?2 WHERE job = ?1")?;
     update.execute(params![record.job, record.encode_to_vec()])?;
     additions.count(&record, 0);
+    index.add_names(&record)?;
     Ok(())
 }

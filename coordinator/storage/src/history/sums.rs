@@ -76,7 +76,7 @@ pub struct UsageReport {
 }
 
 /// What the statements of one user, of one pool or with one tag have consumed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NamedUsage {
     /// Name of the user or of the pool, or the tag.
     pub name: String,
@@ -84,14 +84,59 @@ pub struct NamedUsage {
     pub usage: Usage,
 }
 
+impl NamedUsage {
+    pub fn add(&mut self, other: &Self) {
+        self.statements += other.statements;
+        self.usage = sum(self.usage, other.usage);
+    }
+}
+
+/// Several core times in ms for each day with statements. The key is the day's start, in ms since the Unix epoch.
+pub type DailyCoreTimes = BTreeMap<u64, Vec<u64>>;
+
 impl UsageReport {
-    /// Returns the sums, sorted by core time, longest first.
-    pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
-        let (name, rows) = match self.by {
+    /// The column with the names of the sums, and the condition for their rows.
+    fn name_and_rows(&self) -> (&'static str, &'static str) {
+        match self.by {
             UsageBy::User => ("user", "tag = ''"),
             UsageBy::Pool => ("pool", "tag = ''"),
             UsageBy::Tag => ("tag", "tag != ''"),
-        };
+        }
+    }
+
+    pub(super) fn by_day(
+        &self,
+        connection: &Connection,
+        sets: &[Vec<String>],
+    ) -> rusqlite::Result<DailyCoreTimes> {
+        let (name, rows) = self.name_and_rows();
+        let sums = (0..sets.len()).map(|set| {
+            format!("ifnull(sum(core_ms) FILTER (WHERE {name} IN (SELECT value FROM json_each(?4, '$[{set}]'))), 0)")
+        });
+        let mut query = connection.prepare_cached(&format!(
+            "SELECT day, {} FROM usage_sums WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3) GROUP BY day",
+            sums.collect::<Vec<_>>().join(", ")
+        ))?;
+        let Range { start, end } = self.period_ms;
+        let values = params![
+            start / DAY_MS,
+            end.div_ceil(DAY_MS),
+            self.user,
+            serde_json::json!(sets).to_string()
+        ];
+        let days = query.query_map(values, |row| {
+            let times = (1..=sets.len()).map(|column| row.get::<_, u64>(column));
+            Ok((
+                row.get::<_, u64>(0)? * DAY_MS,
+                times.collect::<Result<_, _>>()?,
+            ))
+        })?;
+        days.collect()
+    }
+
+    /// Returns the sums, sorted by core time, longest first.
+    pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
+        let (name, rows) = self.name_and_rows();
         let sql = format!(
             "SELECT {SUMS}, {name} FROM {ALL_SUMS}
              WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3)

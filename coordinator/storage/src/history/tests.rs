@@ -11,7 +11,9 @@ use tempfile::TempDir;
 use super::filter::StatementFilter;
 use super::store::decode;
 use super::sums::DAY_MS;
-use super::{BatchSearch, History, Search, SearchPage, UsageBy, UsageReport, profile_of};
+use super::{
+    BatchSearch, History, LoadReport, Search, SearchPage, UsageBy, UsageReport, profile_of,
+};
 
 const HOUR: u64 = 3_600_000;
 
@@ -409,5 +411,118 @@ async fn a_profile_stays_with_its_statement() {
         let found = history.find(JobId(1)).await.unwrap().unwrap();
         assert_eq!(profile_of(&found).as_ref(), Some(&profile));
         assert!(history.find(JobId(2)).await.unwrap().is_none());
+    }
+}
+
+fn reading_salaries(job: u64, user: &str) -> StatementRecord {
+    StatementRecord {
+        tags: vec![format!("of-{user}")],
+        reads: vec!["main.hr.salaries".to_owned()],
+        usage_at_ms: 1,
+        ..statement(job, user, "SELECT 1")
+    }
+}
+
+async fn readers_of_salaries(history: &History) -> Vec<String> {
+    let users = history.table_users("main.hr.Salaries").await.unwrap();
+    users
+        .iter()
+        .map(|it| format!("{} {} {}", it.user, it.statements, it.last_job))
+        .collect()
+}
+
+#[tokio::test]
+async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
+    let kept = TestHistory::with([
+        reading_salaries(1, "eve"),
+        reading_salaries(2, "ann"),
+        reading_salaries(3, "ann"),
+        // Tables arrive later than their statement, and more than once.
+        statement(4, "bob", "SELECT 1"),
+        reading_salaries(4, "bob"),
+        reading_salaries(4, "bob"),
+    ])
+    .await;
+    type Case = (fn(&mut StatementFilter), &'static [u64]);
+    let cases: [Case; 5] = [
+        (|f| f.table = Some("HR.salaries".into()), &[4, 3, 2, 1]),
+        (|f| f.table = Some("it.salaries".into()), &[]),
+        (|f| f.tag = Some("of-ann".into()), &[3, 2]),
+        (
+            |f| (f.tag, f.table) = (Some("of-eve".into()), Some("salaries".into())),
+            &[1],
+        ),
+        (
+            |f| (f.user, f.table) = (Some("bob".into()), Some("salaries".into())),
+            &[4],
+        ),
+    ];
+    for (change, expected) in cases {
+        assert_eq!(kept.jobs(change).await, expected);
+    }
+    assert_eq!(
+        readers_of_salaries(&kept.history).await,
+        ["bob 1 job-4", "ann 2 job-3", "eve 1 job-1"]
+    );
+    kept.history.trim(3 * HOUR, 100, 100 * HOUR).await.unwrap();
+    assert_eq!(
+        readers_of_salaries(&kept.history).await,
+        ["bob 1 job-4", "ann 1 job-3"]
+    );
+}
+
+#[tokio::test]
+async fn the_file_of_an_older_version_is_indexed_while_it_is_used() {
+    let mut kept = TestHistory::with([1, 3, 4].map(|job| reading_salaries(job, "ann"))).await;
+    let as_before =
+        "DROP TABLE labels; DROP TABLE table_users; DROP TABLE pool_minutes; DROP TABLE indexed";
+    kept.history
+        .change(move |it| Ok(it.execute_batch(as_before)?))
+        .await
+        .unwrap();
+    kept.history = History::open(kept.folder.path().join("history.sqlite"))
+        .await
+        .unwrap();
+    let more = [2, 5].map(|job| Arc::new(reading_salaries(job, "ann")));
+    kept.history.write(more.into()).await.unwrap();
+    for is_incomplete in [true, true, false] {
+        assert_eq!(kept.history.extend_index(2).await.unwrap(), is_incomplete);
+        assert_eq!(
+            kept.jobs(|f| f.table = Some("salaries".into())).await,
+            [5, 4, 3, 2, 1]
+        );
+    }
+    assert_eq!(readers_of_salaries(&kept.history).await, ["ann 5 job-5"]);
+}
+
+#[tokio::test]
+async fn the_load_is_the_same_before_and_after_a_statement_is_stored() {
+    let ended = StatementRecord {
+        submitted_at_ms: HOUR - 10_000,
+        started_at_ms: HOUR + 150_000,
+        completed_at_ms: HOUR + 250_000,
+        ..statement(1, "ann", "")
+    };
+    let waiting = StatementRecord {
+        job: 2,
+        submitted_at_ms: HOUR + 230_000,
+        started_at_ms: 0,
+        completed_at_ms: 0,
+        ..ended.clone()
+    };
+    let report = LoadReport {
+        period_ms: HOUR..HOUR + 300_000,
+        step_ms: 120_000,
+        recent: vec![Arc::new(ended.clone()), Arc::new(waiting)],
+    };
+    for kept in [TestHistory::new().await, TestHistory::with([ended]).await] {
+        let loads = kept.history.loads(report.clone()).await.unwrap();
+        let seconds = loads["default"]
+            .values()
+            .map(|it| [it.running_ms, it.waiting_ms, it.longest_wait_ms].map(|ms| ms / 1_000));
+        assert_eq!(
+            seconds.collect::<Vec<_>>(),
+            [[0, 120, 130], [90, 40, 160], [10, 60, 70]]
+        );
     }
 }

@@ -63,7 +63,8 @@ impl ResultStorePort for ResultStore {
 }
 
 fn target(store: &ResultStore, job: JobId, epoch: Epoch, copying: &ReplicationOptions) -> Target {
-    let (limits, max_inline_bytes) = store.limits();
+    let (mut limits, max_inline_bytes) = store.limits();
+    limits.max_rows = limits.max_rows.min(copying.max_rows.unwrap_or(u64::MAX));
     Target {
         path: store.path(job, epoch),
         job,

@@ -1,9 +1,7 @@
 //! Changes who may do what in Spark.
 
 use libra_proto::events::{GrantsChanged, event};
-use libra_proto::registry::{
-    ChangeGrants, Grant, GrantChange, GrantRecord, Right, Submit, UserRecord,
-};
+use libra_proto::registry::{ChangeGrants, Grant, GrantChange, GrantRecord, Right};
 
 use super::{Outcome, Step, done, malformed};
 
@@ -56,25 +54,5 @@ impl Step<'_> {
             }));
         }
         Ok(done(has_changed))
-    }
-
-    /// Records the groups of the user who sends a statement. The groups are needed later for this user's SQL views.
-    pub(super) fn note_user(&mut self, command: &Submit) {
-        let Some(access) = &command.access else {
-            return;
-        };
-        let is_own = self.command.administrator.is_empty() && command.credential != 0;
-        if !is_own || access.is_reader {
-            return;
-        }
-        let user = UserRecord {
-            user: command.user.clone(),
-            groups: access.groups.clone(),
-            is_admin: access.is_admin,
-        };
-        if self.registry.records.users.get(&user.user) != Some(&user) {
-            self.registry.records.users.insert(user.user.clone(), user);
-            self.settings_changed();
-        }
     }
 }

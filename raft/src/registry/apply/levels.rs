@@ -9,7 +9,7 @@ use libra_proto::events::{FeatureLevelRaised, event};
 use libra_proto::registry::PoolRecord;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Command, RaiseFeatureLevel, RejectionCode};
-use libra_proto::types::SERVER_GROUPS_LEVEL;
+use libra_proto::types::{SERVER_GROUPS_LEVEL, USERS_LEVEL};
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::over_limit;
@@ -53,6 +53,9 @@ impl Step<'_> {
         self.emit(event::Kind::FeatureLevelRaised(FeatureLevelRaised {
             level,
         }));
+        if present < USERS_LEVEL && level >= USERS_LEVEL {
+            self.begin_users();
+        }
         Ok(done(true))
     }
 

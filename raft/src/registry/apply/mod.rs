@@ -31,6 +31,7 @@ mod starts;
 mod submit;
 mod tokens;
 mod usage;
+mod users;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -187,6 +188,7 @@ impl Step<'_> {
         let Some(kind) = &command.kind else {
             return Err(reject(RejectionCode::Malformed, "command"));
         };
+        self.check_enabled(kind)?;
         match kind {
             Kind::NoteLeader(_) => Ok(self.note_leader(command)),
             Kind::RegisterNode(command) => self.register_node(command),
@@ -225,6 +227,9 @@ impl Step<'_> {
             Kind::RelocateSession(command) => self.relocate_session(command),
             Kind::PutToken(command) => self.put_token(command),
             Kind::RevokeToken(command) => self.revoke_token(command),
+            Kind::ChangeGroup(command) => self.change_members(command),
+            Kind::DisableUser(command) => self.disable_user(command),
+            Kind::NoteUses(command) => self.note_uses(command),
             Kind::PutServer(command) => self.put_server(command),
             Kind::EndServer(command) => self.end_server(command),
             Kind::RemoveServer(command) => self.remove_server(command),

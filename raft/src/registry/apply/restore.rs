@@ -97,6 +97,7 @@ impl Step<'_> {
         };
         let (records, summary) = revive(&self.registry.records, backup, &plan)?;
         self.replace_records(records);
+        self.update_admins();
         self.emit(event::Kind::Restored(events::Restored {
             cluster_name: command.cluster_name.clone(),
             applied_index,

@@ -2,7 +2,7 @@
 
 use libra_proto::registry::{
     CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
-    StatementRecord, StatementState, Submit, Submitted, applied,
+    StatementRecord, StatementSource, StatementState, Submit, Submitted, applied,
 };
 use libra_proto::types::JobId;
 
@@ -175,6 +175,11 @@ impl Step<'_> {
             return Ok(Some(known).filter(|known| !self.never_ran(known)).cloned());
         }
         let key = &command.idempotency_key;
+        if command.source() == StatementSource::Mcp
+            && !self.registry.holds_derived_key(key, self.now)
+        {
+            return Ok(None);
+        }
         let mismatch = || reject(RejectionCode::IdempotencyMismatch, key.as_str());
         let Some(target) = self.registry.index.idempotency.get(key) else {
             let past = self.registry.past_key(key, &command.idempotency_body_hash);
@@ -291,6 +296,11 @@ impl Step<'_> {
         let statement = self.new_statement(job, command, session, state);
         let now = self.now;
         self.registry.give_up_operation(&statement);
+        if command.source() == StatementSource::Mcp
+            && let Some(earlier) = self.registry.release_key(&command.idempotency_key)
+        {
+            self.statement_changed(JobId(earlier.job), &earlier.session_id);
+        }
         self.registry.records.last_job = job.0;
         self.registry.insert_statement(statement.clone());
         self.registry.amend_session(id, |session| {

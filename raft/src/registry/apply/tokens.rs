@@ -22,7 +22,7 @@ impl Step<'_> {
         let now = self.now;
         let tokens = &mut self.registry.records.tokens;
         let is_known = tokens.contains_key(&token.id);
-        if is_known || (command.first_admin && tokens.values().any(is_admin)) {
+        if is_known || (command.first_admin && tokens.values().any(TokenRecord::is_admin)) {
             return Ok(done(false));
         }
         // Administrators' tokens are kept for ever. As long as the registry has such a token, Libra does not issue the
@@ -33,33 +33,37 @@ impl Step<'_> {
             } else {
                 TOKEN_RETENTION_MS
             };
-            is_admin(token) || !ended_before(token, now.saturating_sub(kept))
+            token.is_admin() || !ended_before(token, now.saturating_sub(kept))
         });
-        let token = TokenRecord {
+        let mut token = TokenRecord {
             created_at_ms: now,
             revoked_at_ms: 0,
             ..token.clone()
         };
+        self.note_user_of(&mut token);
         self.emit(event::Kind::TokenCreated(TokenCreated {
+            name: token.name.clone(),
             id: token.id.clone(),
             user: token.user.clone(),
             role: token.role.clone(),
             created_by: token.created_by.clone(),
         }));
         self.registry.records.tokens.insert(token.id.clone(), token);
+        self.update_admins();
         Ok(done(true))
     }
 
     pub(super) fn revoke_token(&mut self, command: &RevokeToken) -> Outcome {
         let now = self.now;
         let has_condition = !command.while_valid.is_empty();
-        let tokens = &mut self.registry.records.tokens;
         let is_valid = |id: &String| {
-            let token = tokens.get(id).filter(|_| *id != command.id);
-            token.is_some_and(|token| !ended_before(token, now + 1))
+            let token = self.registry.token(id).filter(|_| *id != command.id);
+            token.is_some_and(|it| {
+                !ended_before(it, now + 1) && !self.registry.is_disabled(&it.user)
+            })
         };
         let may_go = !has_condition || command.while_valid.iter().any(is_valid);
-        let token = tokens.get_mut(&command.id);
+        let token = self.registry.records.tokens.get_mut(&command.id);
         let token = token.ok_or_else(|| reject(RejectionCode::TokenNotFound, &*command.id))?;
         if token.revoked_at_ms != 0 {
             return Ok(done(false));
@@ -70,6 +74,7 @@ impl Step<'_> {
         token.revoked_at_ms = now;
         let (id, user) = (token.id.clone(), token.user.clone());
         self.changes.push(Change::Tokens);
+        self.update_admins();
         if command.cancels_statements {
             self.cancel_begun_with(&id, &user);
         }
@@ -107,10 +112,6 @@ impl Step<'_> {
 fn credential(token: &TokenRecord) -> Option<u64> {
     let first = token.hash.first_chunk();
     first.map(|first| u64::from_be_bytes(*first))
-}
-
-fn is_admin(token: &TokenRecord) -> bool {
-    token.role == "admin"
 }
 
 fn ended_before(token: &TokenRecord, time_ms: u64) -> bool {

@@ -59,6 +59,13 @@ fn in_short(kind: &event::Kind) -> String {
         Told::EndpointRemoved(e) => format!("endpoint {} removed", e.name),
         Told::TokenCreated(e) => format!("token {} of {} created", e.id, e.user),
         Told::TokenRevoked(e) => format!("token {} of {} revoked", e.id, e.user),
+        Told::GroupChanged(e) => format!(
+            "{} {} {}",
+            e.group,
+            if e.removed { "-" } else { "+" },
+            e.users.join(" ")
+        ),
+        Told::UserChanged(e) => format!("{} disabled: {}", e.user, e.disabled),
         Told::GrantsChanged(e) => format!("{} revoked: {}", e.grants.join("; "), e.revoked),
         Told::Restored(e) => format!("restored {} of {}", e.statements, e.cluster_name),
     }

@@ -59,7 +59,7 @@ fn token() -> TokenRecord {
         expires_at_ms: 6,
         revoked_at_ms: 7,
         created_by: "bob".to_owned(),
-        is_login: false,
+        ..TokenRecord::default()
     }
 }
 

@@ -45,4 +45,5 @@ mod submits;
 mod switches;
 mod tokens;
 mod usage;
+mod users;
 mod waiting;

@@ -29,7 +29,7 @@ fn part(restore_id: &str, position: u64, records: &[SnapshotRecord]) -> Kind {
     })
 }
 
-fn end(parts: u64) -> RestoreEnd {
+pub(super) fn end(parts: u64) -> RestoreEnd {
     RestoreEnd {
         restore_id: ID.to_owned(),
         parts,
@@ -83,7 +83,11 @@ fn records(bench: &Bench) -> Vec<SnapshotRecord> {
 }
 
 /// Restores the records, in parts of three.
-fn restore(bench: &mut Bench, records: &[SnapshotRecord], end_with: RestoreEnd) -> Restored {
+pub(super) fn restore(
+    bench: &mut Bench,
+    records: &[SnapshotRecord],
+    end_with: RestoreEnd,
+) -> Restored {
     assert!(bench.changed(begin(ID, 1)));
     let mut parts = 0;
     for chunk in records.chunks(3) {

@@ -146,3 +146,55 @@ fn ended_sessions_go_after_their_last_statement_and_keep_their_epochs_taken() {
         "a late word of the first life must not fit"
     );
 }
+
+#[test]
+fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
+    let call = |bench: &mut Bench, operation| {
+        let submit = Submit {
+            idempotency_key: "k".to_owned(),
+            source: StatementSource::Mcp.into(),
+            ..submit_to("a", "default", operation)
+        };
+        bench.submitted(Kind::Submit(submit)).statement.unwrap().job
+    };
+    let fails = |class, sql_state: &str, contexts| {
+        let error = StatementError {
+            sql_state: sql_state.to_owned(),
+            query_context: vec![QueryContext::default(); contexts],
+            ..error(class)
+        };
+        Kind::Finish(Finish {
+            error: Some(error),
+            ..finish(1, 1, StatementState::Failed)
+        })
+    };
+    for (end, holds) in [
+        (ends(1, StatementState::Succeeded), true),
+        (fails("LIBRA_OUTCOME_UNKNOWN", "08007", 0), true),
+        (fails("FAILED_RENAME_PATH", "42K04", 0), true),
+        (fails("DIVIDE_BY_ZERO", "22012", 1), true),
+        (fails("TABLE_OR_VIEW_NOT_FOUND", "42P01", 1), false),
+        (fails("LIBRA_PERMISSION_DENIED", "42501", 0), false),
+        (ends(1, StatementState::Cancelled), false),
+    ] {
+        for is_retired in [false, true] {
+            let mut bench = Bench::with_open_session(2);
+            call(&mut bench, "op-1");
+            bench.now += 3_600_000;
+            assert_eq!(call(&mut bench, "op-2"), 1, "it still runs");
+            bench.done(cancel(1));
+            bench.done(end.clone());
+            assert!(!is_retired || bench.changed(retire(&[1], &[])));
+            bench.now += 599_999;
+            assert_eq!(call(&mut bench, "op-3") == 1, holds, "{end:?}");
+            bench.now += 1;
+            assert_eq!(call(&mut bench, "op-4"), 2);
+            bench.done(retire(&[1], &[]));
+            assert_eq!(
+                call(&mut bench, "op-5"),
+                2,
+                "the first statement takes no key along"
+            );
+        }
+    }
+}

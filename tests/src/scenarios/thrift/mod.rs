@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** a driver repeats a call only once. So all clients finish a step between two faults.
 
-mod balancer;
-
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,12 +11,12 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::balancer::Balancer;
 use super::steps::{count_markers, kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, Submit, until};
 use crate::report::Report;
-use balancer::Balancer;
 
 const STEP_WITHIN: Duration = Duration::from_secs(180);
 /// Faults hit the calls with these texts in turn.

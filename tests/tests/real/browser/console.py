@@ -44,7 +44,7 @@ def why_a_query_waits(page, given):
 def batches(page, given):
     node = given["nodes"][0]
     page.goto(node)
-    page.get_by_role("link", name="Batches").click()
+    page.get_by_role("link", name="Batches", exact=True).click()
     expect(page.locator("#batch-2")).to_contain_text("LIBRA_PROGRAM_FAILED")
     page.get_by_role("link", name="failing.py").click()
     expect(page.locator("section.failure")).to_contain_text("ZeroDivisionError: division by zero")
@@ -69,7 +69,7 @@ def servers_on_a_phone(page, given):
     node = given["nodes"][0]
     page.set_viewport_size({"width": 360, "height": 740})
     page.goto(node)
-    page.get_by_role("link", name="Servers").click()
+    page.get_by_role("link", name="Servers", exact=True).click()
     group = page.locator("#group-default")
     expect(group.get_by_role("row", name="sc://")).to_contain_text("ready")
     for code in (HANGS, "SELECT 2"):
@@ -144,7 +144,9 @@ def sql_runs_and_is_downloaded_without_running_again(page, given):
         results.nth(1).get_by_role("link", name="csv").click()
     with open(download.value.path(), encoding="utf-8") as csv:
         assert csv.read().splitlines()[1] == "8"
-    page.reload()
+    # The text also outlives an error page in between, which replaces itself.
+    page.route(f"{node}/sql", lambda route: route.continue_(url=f"{node}/nothing"), times=1)
+    assert not page.reload().ok
     expect(page.get_by_role("textbox", name="SQL")).to_have_value("SELECT 7; SELECT 8")
     expect(results.nth(1).locator("td")).to_have_text("8")
     statements = page.request.get(f"{node}/api/v1/statements").json()["statements"]
@@ -203,10 +205,14 @@ def pools_and_tokens_are_made_on_their_pages(page, given):
     node = given["nodes"][0]
     page.on("dialog", lambda dialog: dialog.accept())
     page.goto(f"{node}/pools")
+    page.get_by_role("link", name="New pool").click()
     new = page.locator("#new-pool")
     new.get_by_label("Name").fill("reports")
     new.get_by_label("Weight").fill("3")
     new.get_by_role("button", name="Make").click()
+    change = page.locator("#pool-reports").get_by_role("link", name="Change")
+    change.click()
+    expect(new).to_have_count(0)
     pool = page.locator("#change-reports")
     expect(pool.get_by_label("Weight")).to_have_value("3")
     # Another client changes the pool meanwhile. Both changes stay.
@@ -214,13 +220,15 @@ def pools_and_tokens_are_made_on_their_pages(page, given):
     body = {"weight": 3, "minShare": 1, "schedulingMode": "FAIR"}
     assert page.request.put(f"{node}/api/v1/pools/reports", data=body).ok
     pool.get_by_role("button", name="Save").click()
-    expect(page.locator("#pool-reports td").nth(4)).to_have_text("1")
-    expect(page.locator("#pool-reports td").nth(5)).to_contain_text("4 (")
+    expect(page.locator("#pool-reports [data-label='Minimum share']")).to_have_text("1")
+    expect(page.locator("#pool-reports [data-label=Weight]")).to_contain_text("4 (")
+    expect(page).to_have_url(f"{node}/pools")
+    change.click()
     pool.get_by_role("button", name="Remove").click()
-    expect(pool).to_have_count(0)
+    expect(change).to_have_count(0)
 
     page.goto(f"{node}/tokens")
-    page.get_by_role("textbox", name="User").fill("ann")
+    page.get_by_role("textbox", name="User", exact=True).fill("ann")
     page.get_by_role("button", name="Make").click()
     token = page.locator(".secret")
     expect(token).to_have_text(re.compile("^libra_"))

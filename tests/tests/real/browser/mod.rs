@@ -7,6 +7,7 @@
 
 mod console;
 mod login;
+mod tour;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -25,6 +26,10 @@ const BROWSER_TIMEOUT: Duration = Duration::from_secs(100);
 ///
 /// The function gets Playwright's page and `given`. `given` must have `nodes`: the addresses of the coordinators.
 async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
+    browse_within(BROWSER_TIMEOUT, file, function, given).await
+}
+
+async fn browse_within(limit: Duration, file: &str, function: &str, given: Value) -> Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/browser");
     let environment = std::env::var_os("LIBRA_TEST_BROWSER");
     let environment =
@@ -36,7 +41,7 @@ async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let ended = timeout(BROWSER_TIMEOUT, script).await;
+    let ended = timeout(limit, script).await;
     let ended = ended.with_context(|| format!("{file}.{function} did not end"))??;
     let printed = [ended.stdout, ended.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);

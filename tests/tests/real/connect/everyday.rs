@@ -93,5 +93,11 @@ async fn real_dbt_builds_a_project_in_the_pool_of_its_url() -> Result<()> {
     let all = api.statements("limit=1000").await?.statements;
     let pools: BTreeSet<_> = all.iter().map(|it| it.pool.as_str()).collect();
     assert_eq!(pools, BTreeSet::from(["low-priority"]));
+    let of_model = api.statements("tag=dbt:revenue").await?.statements;
+    let names: BTreeSet<_> = of_model
+        .iter()
+        .map(|it| it.description.as_deref())
+        .collect();
+    assert_eq!(names, BTreeSet::from([Some("dbt model revenue")]));
     Ok(())
 }

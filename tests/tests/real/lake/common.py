@@ -12,7 +12,7 @@ import traceback
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import DENIED, PORTS, TOKENS, call, remote, rest, session  # noqa: E402, F401
+from users import DENIED, PORTS, TOKENS, call, check_query_only_reads, remote, rest, session  # noqa: E402, F401
 
 # PySpark prints the server's stack trace of each error.
 logging.disable()

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use libra_tests::harness::{Lake, Libra, LibraBuilder, SparkBuilder, run_users, tokens_of_users};
 
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+const OWNERS: &str = "real/rights/owners.py";
 
 /// For tables of three rows, generated code costs more than it saves.
 fn quick_spark(lake: &Lake) -> SparkBuilder {
@@ -53,7 +54,8 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
     let spark = spark.start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
     let arguments = [tokens.as_str(), "iceberg_in_metastore", "parquet"];
-    run_users("real/lake/rights.py", &node, &arguments).await
+    run_users("real/lake/rights.py", &node, &arguments).await?;
+    run_users(OWNERS, &node, &[&tokens, "spark_catalog:iceberg"]).await
 }
 
 #[tokio::test]
@@ -77,6 +79,13 @@ async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
         .set("spark.launch.config", serde_json::to_string(&of_batches)?)
         .env("SPARK_LOCAL_IP", "127.0.0.1");
     let (node, tokens) = start_with_rights(node).await?;
+    let formats = [
+        &tokens,
+        "spark_catalog:delta",
+        "ice:iceberg",
+        "spark_catalog:hive",
+    ];
+    run_users(OWNERS, &node, &formats).await?;
     run_users("real/lake/two_users.py", &node, &[&tokens]).await?;
     let requests = lake.store.proxy.take_requests();
     let find = |start: &str| requests.iter().find(|it| it.starts_with(start));

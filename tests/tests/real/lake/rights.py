@@ -8,7 +8,7 @@ import re
 import sys
 import tempfile
 
-from common import DENIED, SCHEMA, admin, alice, authors, call, create_schemas, equal, eventually, run_cases, session
+from common import DENIED, SCHEMA, admin, alice, authors, call, check_query_only_reads, create_schemas, equal, eventually, run_cases, session
 from pyspark.sql.functions import expr
 
 SESSIONS = {user: session(user) for user in ("admin", "alice", "bob", "reader")}
@@ -55,6 +55,8 @@ def granted(grants, user="bob"):
 
 def needs(group, what, action, grants, users):
     """Bob is refused if one of the grants is missing, also if he has the lower rights. Then `users` succeed."""
+    if isinstance(action, str):
+        check_query_only_reads(action, grants)
     for missing in grants:
         right, _, target = missing.partition(" ")
         lower = {"OWN": ["SELECT", "MODIFY"], "MODIFY": ["SELECT"]}.get(right, [])

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from pyspark.ml.feature import Binarizer
 from pyspark.sql.functions import udf, udtf
-from users import DENIED, session, through_all_ports
+from users import DENIED, check_query_only_reads, session, through_all_ports
 
 USERS = through_all_ports()
 FILES = Path(tempfile.mkdtemp())
@@ -268,6 +268,8 @@ def check(number, kind, bob):
     try:
         if not all(refusal(run, action) for run in ports):
             return f"{what}: not refused"
+        if isinstance(action, str):
+            check_query_only_reads(action, grants)
     except Exception as error:
         return f"{what}: another error: {str(error)[:300]}"
     for run in ports:

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Libra, LibraBuilder, SparkServer, Submit, libra, run_users, tokens_of_users, until_some,
+    Cluster, Libra, LibraBuilder, Profile, SparkServer, Submit, libra, run_users, tokens_of_users,
+    until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, repeats};
 
@@ -58,6 +59,28 @@ async fn real_each_kind_of_statement_needs_its_right() -> Result<()> {
 }
 
 #[tokio::test]
+async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
+    let spark = SparkServer::builder()
+        .with_plugin()
+        .runs_python()
+        .token("sesame");
+    // With these settings, a session keeps the tables that it has read.
+    let spark = spark
+        .conf("spark.libra.allWritersUsePlugin", "true")
+        .conf("spark.sql.filesourceTableRelationCacheSize", "100");
+    let spark = spark.start().await?;
+    let node = Libra::on(&format!("{}/;token=sesame;use_ssl=false", spark.endpoint()));
+    let (node, tokens) =
+        run_with_rights(node, "real/rights/owners.py", &["spark_catalog:parquet"]).await?;
+    run_users(
+        "real/rights/reasons.py",
+        &node,
+        &[&tokens, &spark.endpoint()],
+    )
+    .await
+}
+
+#[tokio::test]
 async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> {
     let spark = start_spark().await?;
     let old = Libra::on(&spark.endpoint());
@@ -77,6 +100,39 @@ async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> 
     })
     .await?;
     run_users("real/rights/restored.py", &new, &[&tokens]).await
+}
+
+#[tokio::test]
+async fn real_ann_changes_her_team_and_leaves() -> Result<()> {
+    let spark = start_spark().await?;
+    let cluster = Cluster::on(&spark.endpoint())
+        .profile(Profile::Patient)
+        .set("libra.security.authentication", "token")
+        .set("libra.security.roles.admin.users", "admins")
+        .set("libra.bootstrap-token", ADMIN_TOKEN)
+        .set("libra.rights", "on")
+        .set("libra.scheduler.slots", 14)
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .start()
+        .await?;
+    let nodes = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?];
+    let ports = nodes.map(|it| {
+        (
+            it.api.base(),
+            it.connect(),
+            it.flight(),
+            it.thrift(),
+            it.livy(),
+        )
+    });
+    let tokens = tokens_of_users(nodes[0], ADMIN_TOKEN).await?;
+    run_users(
+        "real/rights/leaving.py",
+        nodes[0],
+        &[&tokens, &serde_json::to_string(&ports)?],
+    )
+    .await
 }
 
 #[tokio::test]

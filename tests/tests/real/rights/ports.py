@@ -17,20 +17,13 @@ import traceback
 import zipfile
 from pathlib import Path
 
-from users import DENIED, PORTS, TOKENS, call, flight_connection, remote, session, through_all_ports
+from users import DENIED, PORTS, call, fails, flight_connection, remote, session, shell, through_all_ports
 
 # Libra records the tables of a statement some seconds after its end.
 RECORDED_WITHIN = 40
 REPEATS = int(sys.argv[5])
 USERS = through_all_ports()
 FOLDER = Path(tempfile.mkdtemp())
-
-
-def shell(commands):
-    """Runs commands as an administrator, and returns what they print."""
-    path = f"{Path(os.environ['LIBRA_TEST_BIN']).parent}:{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "LIBRA_TOKEN": TOKENS["admin"]}
-    return subprocess.check_output(["sh", "-ec", commands], env=environment, text=True)
 
 
 def refused(user, sql):
@@ -116,17 +109,6 @@ def dbt():
         assert granted == [("alice", "OWN"), ("bob" if name == "bob" else "group analysts", "SELECT")], granted
 
 
-def fails(action, *words):
-    """Checks that an action fails with these words."""
-    try:
-        result = action()
-    except Exception as error:
-        said = " ".join(str(getattr(error, "output", None) or error).split())
-        assert all(word in said for word in words), f"{words}: {said}"
-        return said
-    raise AssertionError(f"no error with {words}: {result}")
-
-
 def a_revoke_that_takes_nothing_away_is_an_error():
     admin = USERS["admin"][0]
     admin("CREATE SCHEMA tpch")
@@ -152,9 +134,9 @@ def a_revoke_that_takes_nothing_away_is_an_error():
 
 
 def own_cannot_be_revoked_from_a_creator():
-    fails(lambda: USERS["admin"][0]("REVOKE OWN ON salaries FROM alice"), "alice has created")
+    fails(lambda: USERS["admin"][0]("REVOKE OWN ON salaries FROM alice"), "OWNER TO")
     fails(lambda: USERS["admin"][0]("REVOKE SELECT ON salaries FROM alice"), "alice is the owner")
-    fails(lambda: shell("libra admin rights revoke OWN default.salaries --from alice 2>&1"), "alice has created")
+    fails(lambda: shell("libra admin rights revoke OWN default.salaries --from alice 2>&1"), "OWNER TO")
     assert USERS["admin"][0]("SHOW GRANTS ON SCHEMA tpch") == [("admins", "OWN", "SCHEMA", "spark_catalog.tpch")]
 
 

@@ -106,6 +106,8 @@ def dbt(port):
         assert "PASS=6 " in run(*build, PORT=str(port))
         cursor.execute("INSERT INTO shop.raw_orders VALUES (3, 1, 100, 'paid', 3)")
         assert "PASS=4 " in run(*build, "--exclude-resource-type", "seed", PORT=str(port))
+    if port == LIBRA:
+        assert "dbt model priced_orders" in str(call("admin", "GET", "statements?tag=dbt:priced_orders"))
     return answers_of(cursor, [f"SELECT * FROM shop.{it} ORDER BY 1" for it in ("orders", "priced_orders", "customers")])
 
 

@@ -12,6 +12,7 @@
 mod anywhere;
 mod backups;
 mod clients;
+mod console;
 mod formation;
 mod history;
 mod keys;

@@ -4,6 +4,7 @@
 mod ldap;
 mod ports;
 mod thrift;
+mod users;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

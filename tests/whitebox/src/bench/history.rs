@@ -5,24 +5,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use futures::stream;
-use libra_proto::admin::admin_client::AdminClient;
-use libra_proto::admin::{
-    BackupRequest, RestoreRequest, RestoreStart, backup_response, restore_request,
-};
-use libra_proto::backup::{BackupReader, Part, Writer};
 use libra_proto::registry::snapshot_record::Entity;
-use libra_proto::registry::{SnapshotRecord, StatementRecord, StatementState};
+use libra_proto::registry::{StatementRecord, StatementState, Usage};
+use libra_service::clock::now_ms;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tonic::transport::{Channel, Endpoint};
 
 use super::clients::{per_second, seconds};
 use super::process;
 use super::report::{Goal, Report};
 use super::sides::Through;
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::Libra;
+use libra_tests::harness::{Libra, restore_past};
 use libra_tests::scene::stub;
 use libra_tests::stub::process::StubProcess;
 
@@ -114,69 +108,26 @@ async fn with_history(stub: &StubProcess, options: &Options, statements: u64) ->
     let libra =
         Libra::on(stub.connection_string()).set("libra.scheduler.slots", options.clients + 1);
     let mut libra = libra.start().await?;
-    let address = format!("http://127.0.0.1:{}", libra.grpc());
-    let channel = Endpoint::from_shared(address)?.connect().await?;
-    let mut admin = AdminClient::new(channel);
-    let empty = backup(&mut admin).await?;
-    let start = restore_request::Part::Start(RestoreStart::default());
-    let data =
-        with_statements(&empty, statements)?.map(|bytes| restore_request::Part::Data(bytes.into()));
-    let parts = [start].into_iter().chain(data);
-    let requests = parts.map(|part| RestoreRequest { part: Some(part) });
-    admin.restore(stream::iter(requests)).await?;
+    restore_past(
+        &libra,
+        None,
+        statements,
+        last_month(statements).map(Entity::Past),
+    )
+    .await?;
     // Restart, so that the memory of the restore does not count.
     libra.stop().await?;
     libra.start().await?;
     Ok(libra)
 }
 
-async fn backup(admin: &mut AdminClient<Channel>) -> Result<Vec<u8>> {
-    let mut parts = admin.backup(BackupRequest::default()).await?.into_inner();
-    let mut file = Vec::new();
-    while let Some(response) = parts.message().await? {
-        if let Some(backup_response::Part::Data(data)) = response.part {
-            file.extend_from_slice(&data);
-        }
-    }
-    Ok(file)
-}
-
-/// Adds `statements` ended statements of the last month to a backup. Returns it in parts.
-fn with_statements(file: &[u8], statements: u64) -> Result<impl Iterator<Item = Vec<u8>> + use<>> {
-    let mut reader = BackupReader::default();
-    let parts = reader.push(file)?;
-    let state_hash = reader.finish()?.trailer.state_hash;
-    let (mut writer, mut bytes, mut end_ms) = (Writer::default(), Vec::new(), 0);
-    for part in parts {
-        match part {
-            Part::Header(header) => {
-                end_ms = header.taken_at_ms;
-                bytes.extend(writer.begin(header));
-            }
-            Part::Record(mut record) => {
-                if let Some(Entity::Header(header)) = &mut record.entity {
-                    header.next_job = statements + 1;
-                }
-                bytes.extend(writer.record(&record));
-            }
-        }
-    }
-    let mut random = StdRng::seed_from_u64(1);
-    let mut jobs = 1..=statements;
-    let mut is_over = false;
-    let past = std::iter::from_fn(move || {
-        let mut part = Vec::new();
-        for job in jobs.by_ref().take(1_000) {
-            let at_ms = end_ms - MONTH_MS * 9 / 10 * (statements - job) / statements - 60_000;
-            let entity = Some(Entity::Past(statement(job, at_ms, &mut random)));
-            part.extend(writer.record(&SnapshotRecord { entity }));
-        }
-        if part.is_empty() && !std::mem::replace(&mut is_over, true) {
-            part = writer.end(state_hash);
-        }
-        (!part.is_empty()).then_some(part)
-    });
-    Ok([bytes].into_iter().chain(past))
+/// Generates ended statements of 1,000 users, spread over the last 27 days.
+pub(super) fn last_month(statements: u64) -> impl Iterator<Item = StatementRecord> {
+    let (end_ms, mut random) = (now_ms(), StdRng::seed_from_u64(1));
+    (1..=statements).map(move |job| {
+        let at_ms = end_ms - MONTH_MS * 9 / 10 * (statements - job) / statements - 60_000;
+        statement(job, at_ms, &mut random)
+    })
 }
 
 fn statement(job: u64, at_ms: u64, random: &mut StdRng) -> StatementRecord {
@@ -212,7 +163,25 @@ fn statement(job: u64, at_ms: u64, random: &mut StdRng) -> StatementRecord {
     } else {
         StatementState::Succeeded
     };
+    let table = |name| vec![format!("spark_catalog.shop.{name}_{part}")];
     StatementRecord {
+        reads: table(from),
+        writes: if job % 10 == 8 {
+            table(with)
+        } else {
+            Vec::new()
+        },
+        tags: if job.is_multiple_of(5) {
+            vec!["dbt".to_owned(), format!("dbt:{from}")]
+        } else {
+            Vec::new()
+        },
+        usage: Some(Usage {
+            core_ms: 3 * ran_ms,
+            tasks: 3,
+            ..Usage::default()
+        }),
+        usage_at_ms: at_ms,
         job,
         session_id: "default".to_owned(),
         user: format!("user-{user}"),

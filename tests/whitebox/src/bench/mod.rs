@@ -9,6 +9,7 @@ pub mod batches;
 pub mod big;
 pub mod cluster;
 pub mod connect;
+pub mod console;
 pub mod failover;
 pub mod flight;
 pub mod flood;

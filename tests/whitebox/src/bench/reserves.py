@@ -1,9 +1,7 @@
 """Measures for `libra-bench reserves`: `reserves.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
 
 import itertools
-import json
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -11,11 +9,11 @@ from pyspark.sql.types import LongType
 
 sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
 from pool_client import active, cancel_all, run, session, set_pool, until, until_tasks
+from short_queries import measure, seconds, short_queries
 
 TPCH = Path(sys.argv[1])
 LOW = "low-priority"
 TASK_SECONDS, LONG_STATEMENTS, SHORT_QUERIES = 40, 30, 200
-SHORT = ["SELECT 1", "SELECT count(*) FROM range(1000)", "SELECT id % 10, count(*) FROM range(1000) GROUP BY 1 ORDER BY 1"]
 RANGES = ["SELECT COUNT(*) FROM range(1000000000)", "SELECT COUNT(*) FROM range(100000000)", "SELECT AVG(id) FROM range(1000000)"]
 # Each has a number of rows that takes a task some seconds.
 LONG = {
@@ -25,21 +23,6 @@ LONG = {
     "SELECT max(in_python(id)) FROM %s": 20_000,
 }
 spark = session(LOW)
-
-
-def seconds(work):
-    began = time.perf_counter()
-    work()
-    return time.perf_counter() - began
-
-
-def measure(name, side, sql, pool):
-    print(json.dumps({"measure": name, "side": side, "ms": 1000 * seconds(lambda: run(sql, pool))}))
-
-
-def short_queries(side, count):
-    for sql in itertools.islice(itertools.cycle(SHORT), count):
-        measure("short queries", side, sql, "interactive")
 
 
 def set_reserve(size):

@@ -10,7 +10,7 @@ use super::script::Line;
 
 /// Explains the goals in `--help`.
 const EXPLAINED: &str = "\
-Goals: while 30 statements with tasks of 40 s are in `low-priority`, short queries in `interactive` take at most 4 times their
+Goals: while 30 statements with tasks of 40 s are in `low-priority`, or 50 agents loop, short queries in `interactive` take at most 4 times their
 time on an idle Spark at p50, and 8 times at p95. Other pools take no longer than without reserves, within 10 %.
 
 Needs LIBRA_TEST_CLIENTS and SPARK_HOME, which `tests/run` sets.";
@@ -35,33 +35,8 @@ pub struct Options {
 /// # Errors
 /// If a server cannot be used, or a statement fails.
 pub async fn run(options: &Options) -> Result<Report> {
-    let mut report = Report::begin("reserves")?;
-    let mut spark = SparkServer::builder().conf("spark.driver.memory", "2g");
-    if options.standalone {
-        spark = spark.with_two_executors();
-    }
-    let arguments = [options.tpch.clone()];
-    for line in run_script(spark, "whitebox/src/bench/reserves.py", &arguments)
-        .await?
-        .lines()
-    {
-        let line: Line = serde_json::from_str(line)?;
-        if let Some(side) = SIDES.into_iter().find(|side| *side == line.side) {
-            report.next_row(&line.measure, side, line.ms, "ms");
-        }
-    }
-    let [idle, with, without] = SIDES.map(|side| report.values(SHORT, side));
-    for (name, part, limit) in [("p50", 0.5, 4.0), ("p95", 0.95, 8.0)] {
-        let (idle, with) = (quantile(&idle, part), quantile(&with, part));
-        report.figure(format!("{SHORT} on an idle Spark, {name}"), idle, "ms");
-        report.judge(
-            format!("under load, ratio at {name}"),
-            with / idle,
-            "",
-            Goal::AtMost(limit),
-        );
-    }
-    report.figure("under load, the slowest", quantile(&with, 1.0), "ms");
+    let mut report = measure("reserves", options).await?;
+    let [idle, _, without] = SIDES.map(|side| report.values(SHORT, side));
     report.figure(
         "under load without reserves, ratio",
         median(&without) / median(&idle),
@@ -77,4 +52,51 @@ pub async fn run(options: &Options) -> Result<Report> {
         );
     }
     report.end()
+}
+
+/// Runs `libra-bench agents`: the same short queries, beside the 50 agents of `agents.py`.
+///
+/// # Errors
+/// If a server cannot be used, or a statement fails.
+pub async fn run_beside_agents(options: &Options) -> Result<Report> {
+    let mut report = measure("agents", options).await?;
+    let answers = report.values("queries of agents", SIDES[1]);
+    report.figure(
+        "queries that the agents have finished",
+        answers.len() as f64,
+        "",
+    );
+    report.end()
+}
+
+/// Runs the script with this name, and judges its short queries.
+async fn measure(name: &'static str, options: &Options) -> Result<Report> {
+    let mut report = Report::begin(name)?;
+    let mut spark = SparkServer::builder().conf("spark.driver.memory", "2g");
+    if options.standalone {
+        spark = spark.with_two_executors();
+    }
+    let arguments = [options.tpch.clone()];
+    for line in run_script(spark, &format!("whitebox/src/bench/{name}.py"), &arguments)
+        .await?
+        .lines()
+    {
+        let line: Line = serde_json::from_str(line)?;
+        if let Some(side) = SIDES.into_iter().find(|side| *side == line.side) {
+            report.next_row(&line.measure, side, line.ms, "ms");
+        }
+    }
+    let [idle, with, _] = SIDES.map(|side| report.values(SHORT, side));
+    for (name, part, limit) in [("p50", 0.5, 4.0), ("p95", 0.95, 8.0)] {
+        let (idle, with) = (quantile(&idle, part), quantile(&with, part));
+        report.figure(format!("{SHORT} on an idle Spark, {name}"), idle, "ms");
+        report.judge(
+            format!("under load, ratio at {name}"),
+            with / idle,
+            "",
+            Goal::AtMost(limit),
+        );
+    }
+    report.figure("under load, the slowest", quantile(&with, 1.0), "ms");
+    Ok(report)
 }

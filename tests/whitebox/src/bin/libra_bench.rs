@@ -11,8 +11,8 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    applications, batches, big, cluster, connect, failover, flight, flood, history, idle, limits,
-    moves, partitions, queue, reserves, reuse, security, spark, start, thrift,
+    applications, batches, big, cluster, connect, console, failover, flight, flood, history, idle,
+    limits, moves, partitions, queue, reserves, reuse, security, spark, start, thrift,
 };
 use tokio::runtime::Builder;
 
@@ -39,6 +39,8 @@ enum Benchmark {
     Failover(failover::Options),
     /// Short queries while long tasks hold all cores, with and without reserves.
     Reserves(reserves::Options),
+    /// Short queries while 50 agents loop through MCP.
+    Agents(reserves::Options),
     /// A dashboard with and without the reuse of results, and on Spark's Thrift Server.
     Reuse(reuse::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
@@ -59,6 +61,8 @@ enum Benchmark {
     Cluster(cluster::Options),
     /// One very large result, and many sessions at once, on a real server.
     Big(big::Options),
+    /// Each page of the console, with 1,000 users, 10,000 grants and a million ended statements.
+    Console(console::Options),
     /// A million ended statements, beside ten thousand.
     History(history::Options),
     /// Six sessions that began on one of two real servers, beside a build without moves for load.
@@ -103,9 +107,11 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
         Benchmark::Thrift => thrift::run().boxed_local(),
         Benchmark::Reuse(options) => reuse::run(options).boxed_local(),
+        Benchmark::Agents(options) => reserves::run_beside_agents(options).boxed_local(),
         Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
         Benchmark::Flight(options) => flight::run(options).boxed_local(),
         Benchmark::Flood(options) => flood::run(options).boxed_local(),
+        Benchmark::Console(options) => console::run(options).boxed_local(),
         Benchmark::History(options) => history::run(options).boxed_local(),
         Benchmark::Idle(options) => idle::run(options).boxed_local(),
         Benchmark::Limits(options) => limits::run(options).boxed_local(),

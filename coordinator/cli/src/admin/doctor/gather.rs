@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use libra_doctor::{Clock, Facts, NodeFacts, Reply};
 use libra_proto::admin::{
     ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse,
     ListLocksRequest, ListPromisesRequest, ListServerGroupsRequest, Node, Promise,
@@ -13,7 +14,6 @@ use libra_proto::admin::{
 use tokio::time::timeout;
 use tonic::Request;
 
-use super::facts::{Clock, Facts, NodeFacts, Reply};
 use crate::admin::client::{Client, Security, Stub, call, connect};
 use crate::admin::error::AdminError;
 use crate::now_ms;

@@ -2,14 +2,11 @@
 //!
 //! Exit codes: 0 no problems (notes are allowed), 1 warnings or problems, 2 the check failed.
 //!
-//! [`gather`] collects [`facts`], [`judge`] derives findings from them, [`report`] shows the findings.
+//! [`gather`] collects facts, [`libra_doctor`] derives findings from them, [`report`] shows the findings.
 //!
-//! **Invariant:** the command only reads. The findings depend only on the facts: [`judge`] sends no requests and reads
-//! no clock.
+//! **Invariant:** the command only reads.
 
-mod facts;
 mod gather;
-mod judge;
 mod report;
 
 use std::time::Duration;
@@ -20,7 +17,7 @@ use crate::output::{Sink, watch};
 use crate::report::Failure;
 use crate::{EXIT_FAILED, EXIT_USAGE};
 
-pub(super) use judge::Check;
+pub(super) use libra_doctor::Check;
 use report::Report;
 
 /// Runs all checks except `ignored`, and shows the findings. Repeats this at the interval `every`; `None` = once.
@@ -50,6 +47,6 @@ pub(super) async fn doctor(
 
 async fn check_cluster(client: &mut Client, ignored: &[Check]) -> Result<Report, AdminError> {
     let facts = gather::gather(client).await?;
-    let findings = judge::judge(&facts);
+    let findings = libra_doctor::judge(&facts);
     Ok(Report::new(&facts, findings, ignored))
 }

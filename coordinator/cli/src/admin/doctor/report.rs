@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 use clap::ValueEnum;
+use libra_doctor::{Check, Facts, Finding, Severity};
 use libra_proto::admin::Promise;
 use serde::Serialize;
 
-use super::facts::Facts;
-use super::judge::{Check, Finding, Severity};
 use crate::admin::endpoints::promise_row;
 use crate::output::{Cell, Page, Printable, Tone, count, json_name};
 

@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use libra_api::{Batch, BatchState};
+use libra_proto::registry::Usage;
 use libra_proto::types::{BatchId, PoolName, UserName};
 use libra_service::clock::now_ms;
 use libra_service::{BatchFilter, Role};
@@ -62,10 +63,10 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
 /// A table of batches.
 pub(super) fn table(batches: &[Batch]) -> Markup {
     html! {
-        table {
+        table.statements.stacked {
             (head(&[
-                ("Accepted", ""), ("User", ""), ("Pool", ""), ("State", ""), ("Duration", "number"),
-                ("Program", ""),
+                ("Id, accepted", ""), ("State", ""), ("User", ""), ("Pool", ""), ("Duration", "number"),
+                ("Core time", "number"), ("Program", ""),
             ]))
             tbody { @for batch in batches { (row(batch)) } }
         }
@@ -76,13 +77,14 @@ fn row(batch: &Batch) -> Markup {
     let (waited_ms, ran_ms) = times(batch);
     html! {
         tr id=(batch.batch_id) {
-            td { (time(batch.submitted_at.millis())) }
-            td { (batch.user) }
-            td { (batch.pool) }
+            td.short { a href={ "/batches/" (batch.batch_id) } { (batch.batch_id) } " " small { (time(batch.submitted_at.millis())) } }
             td { (state(batch.state.label())) }
+            td { (batch.user) }
+            td.short data-label="Pool" { (batch.pool) }
             td.number title={ "waited " (duration(waited_ms)) ", ran " (duration(ran_ms)) } {
                 @if batch.started_at.is_none() { span.muted { "waits " (duration(waited_ms)) } } @else { (duration(ran_ms)) }
             }
+            td.number data-label="Core time" { @if batch.usage.tasks > 0 { (duration(Usage::from(batch.usage).core_ms)) } }
             td.text {
                 a href={ "/batches/" (batch.batch_id) } { (batch.name.as_ref().unwrap_or(&batch.file)) }
                 @if let Some(error) = &batch.error {

@@ -20,7 +20,9 @@ useTheme(localStorage.getItem('theme') ?? 'auto');
 
 /** Asks this server. If somebody else has logged in since the page was opened, it refuses, and the page loads anew. */
 async function request(url, options = {}) {
-  const headers = { ...options.headers, 'Libra-Page-User': root.dataset.user };
+  const headers = { ...options.headers };
+  // An error page has no user. With an empty name it would be refused, and load anew without end.
+  if (root.dataset.user) headers['Libra-Page-User'] = root.dataset.user;
   const response = await fetch(url, { ...options, headers });
   if (!response.headers.has('Libra-Page-User')) return response;
   // What was typed, and what still runs, belongs to the user before.
@@ -91,7 +93,7 @@ const keywordsOf = (element) => new Set(element.dataset.keywords.split(' '));
 function prepare(page) {
   for (const time of all('time', page)) {
     const date = new Date(time.dateTime);
-    time.textContent = `${day(date)} ${clock(date)}`;
+    time.textContent = 'short' in time.dataset ? clock(date).slice(0, 5) : `${day(date)} ${clock(date)}`;
     time.title = date.toString();
   }
   for (const zone of all('[data-zone]', page)) zone.textContent = '';
@@ -186,7 +188,7 @@ async function show(place, response) {
   }
   const page = new DOMParser().parseFromString(await response.text(), 'text/html');
   if (!response.ok) {
-    notCurrent(find('.problem p', page)?.textContent ?? response.statusText);
+    if (!find('.problem')) notCurrent(find('.problem p', page)?.textContent ?? response.statusText);
     if (response.status === 503) lost();
     return false;
   }
@@ -194,6 +196,8 @@ async function show(place, response) {
   if (find('.problem')) location.reload();
   prepare(page);
   renew(place, find('#main', page));
+  // During an upgrade, the page can come from a node that has no banner.
+  if (find('#banner', page)) renew(find('#banner'), find('#banner', page));
   return true;
 }
 
@@ -218,7 +222,11 @@ async function refresh() {
     while (isStale) {
       isStale = false;
       const main = find('#main');
-      const isThere = await show(main, await read(location.href));
+      const address = location.href;
+      const response = await read(address);
+      // A form has led to another page meanwhile.
+      if (address !== location.href) continue;
+      const isThere = await show(main, response);
       for (const panel of panels()) if (!isFinal(panel)) await fill(panel);
       if (isThere) {
         updatedAt = new Date();
@@ -359,6 +367,9 @@ async function send(form, button) {
     return;
   }
   if (response.ok) {
+    // Updates read the page at this address.
+    const isOtherPage = response.redirected && new URL(response.url).pathname !== '/login';
+    if (isOtherPage && place.id === 'main') history.replaceState(null, '', response.url);
     if (await show(place, response)) form.reset();
     return;
   }
@@ -753,7 +764,8 @@ document.addEventListener('DOMContentLoaded', () => {
   });
   label();
   prepare(document);
-  restoreTyped();
+  // An error page, as during an election, leaves the text for the page that will replace it.
+  if (!find('.problem')) restoreTyped();
   const editor = find('#editor');
   if (editor) startEditor(editor);
   document.addEventListener('visibilitychange', () => {

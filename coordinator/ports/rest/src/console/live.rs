@@ -25,21 +25,29 @@ const MAX_EVENT_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
     let open = visit.api.open_stream(&visit.caller)?;
     let changes = visit.api.service().changes(visit.caller);
+    let checkups = visit.api.service().checkup_changes();
     // The first event is sent at once, to confirm the connection.
-    let state = (changes, open, Duration::ZERO);
-    let events = stream::unfold(state, |(mut changes, open, pause)| async move {
-        if !pause.is_zero() {
-            sleep(pause).await;
-            if let Ok(None) = timeout(MAX_EVENT_INTERVAL, changes.next()).await {
-                return None;
+    let state = (changes, checkups, open, Duration::ZERO);
+    let events = stream::unfold(
+        state,
+        |(mut changes, mut checkups, open, pause)| async move {
+            if !pause.is_zero() {
+                sleep(pause).await;
+                tokio::select! {
+                    biased;
+                    change = timeout(MAX_EVENT_INTERVAL, changes.next()) => if let Ok(None) = change {
+                        return None;
+                    },
+                    () = checkups.next() => {}
+                }
             }
-        }
-        let event = Event::default().event("change").data("now");
-        Some((
-            Ok::<_, Infallible>(event),
-            (changes, open, MIN_EVENT_INTERVAL),
-        ))
-    });
+            let event = Event::default().event("change").data("now");
+            Some((
+                Ok::<_, Infallible>(event),
+                (changes, checkups, open, MIN_EVENT_INTERVAL),
+            ))
+        },
+    );
     Ok(unbuffered(Sse::new(events).into_response()))
 }
 

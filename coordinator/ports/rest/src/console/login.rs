@@ -281,7 +281,7 @@ fn failed(
 
 fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Response {
     let alert = error.map(|error| match error.code {
-        ErrorCode::Unauthenticated => "The login has failed.",
+        ErrorCode::Unauthenticated if error.disabled_user().is_none() => "The login has failed.",
         _ => &error.message,
     });
     let body = html! {

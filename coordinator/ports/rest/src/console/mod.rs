@@ -5,34 +5,45 @@
 //! servers. For clients that do not accept HTML, the pages do not exist (404).
 
 mod assets;
+mod banner;
 mod batches;
+mod chart;
 mod edited;
 mod editor;
+mod groups;
+mod listing;
 mod live;
+mod load;
 mod login;
 mod overview;
 mod page;
 mod parts;
+mod pool_form;
 mod pools;
 mod problems;
 mod profile;
 mod query;
+mod rights;
 mod servers;
 mod sessions;
 mod settings;
 mod spark;
 mod statement;
 mod statements;
+mod table;
 #[cfg(test)]
 mod tests;
 mod tokens;
 mod usage;
+mod user;
+mod users;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 
 pub(crate) use login::pages_to_login;
+pub(crate) use parts::waiting;
 pub(crate) use problems::as_pages;
 
 use crate::Api;
@@ -64,14 +75,21 @@ pub(crate) fn routes() -> Router<Api> {
             post(editor::split).layer(DefaultBodyLimit::max(MAX_SCRIPT_BYTES)),
         )
         .route("/sql/names", get(editor::names))
-        .route("/pools", get(pools::show).post(pools::make))
-        .route("/pools/{name}", post(pools::change))
-        .route("/pools/{name}/remove", post(pools::remove))
+        .route("/pools", get(pools::show).post(pool_form::make))
+        .route("/pools/{name}", post(pool_form::change))
+        .route("/pools/{name}/remove", post(pool_form::remove))
+        .route("/rights", get(rights::show).post(rights::grant))
+        .route("/rights/revoke", post(rights::revoke))
+        .route("/rights/reasons", get(rights::show_user))
+        .route("/table", get(table::show))
         .route("/servers", get(servers::show))
         .route("/spark", get(spark::show))
         .route("/usage", get(usage::show))
         .route("/usage.csv", get(usage::csv))
         .route("/settings", get(settings::show).post(settings::change))
+        .route("/users", get(users::list))
+        .route("/users/{user}", get(user::show).post(user::change))
+        .route("/groups", get(groups::show).post(groups::change))
         .route("/tokens", get(tokens::show).post(tokens::make))
         .route("/tokens/{id}/revoke", post(tokens::revoke))
         .route("/console/live", get(live::follow))

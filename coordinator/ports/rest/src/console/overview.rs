@@ -1,14 +1,17 @@
-//! `/`: the overview of pools, nodes, and running, waiting and failed statements.
+//! `/`: how Spark and the nodes are, the load, and what runs, waits and has failed.
+
+use std::time::Duration;
 
 use axum::response::Response;
-use libra_api::Node;
+use libra_api::{Batch, Node};
+use libra_doctor::Check;
 use libra_proto::admin::{NodeRole, NodeState, Totals};
 use libra_proto::registry::StatementState;
-use libra_service::{Overview, ServiceError, StatementFilter, StatementSnapshot};
+use libra_service::{Checkup, Overview, Role, ServiceError, StatementFilter, StatementSnapshot};
 use maud::{Markup, html};
 
 use super::page::Visit;
-use super::{parts, pools};
+use super::{batches, load, parts, pools, servers};
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
 
@@ -16,7 +19,9 @@ use crate::routes::cluster::cluster;
 const MAX_STATEMENTS: usize = 10;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    let mut query = visit.head.read_query(&["period"]);
+    let period = query.choice("period", &load::PERIODS).unwrap_or(load::HOUR);
+    query.finish()?;
     let service = visit.api.service();
     let cluster = cluster(service.cluster());
     let Overview {
@@ -33,27 +38,81 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let others = pools::running_summary(&pools);
     let content = html! {
         h1 { "Overview" }
-        (numbers(&totals, with_slot, without_core, &cluster.nodes))
+        dl.numbers { (spark(&visit.checkup)) (numbers(&totals, with_slot, without_core, &cluster.nodes)) }
+        @if visit.role() != Role::User {
+            section #servers {
+                h2 { a href="/servers" { "Spark servers" } }
+                (servers::summary(service.spark_servers(&visit.caller).await?))
+            }
+        }
+        (load::section(&visit, period, &pools).await?)
+        (list("Running", "running", others, &running))
+        (list("Waiting", "queued", None, &queued))
+        (running_batches(&visit).await?)
         div.columns {
             section {
                 h2 { a href="/pools" { "Pools" } }
-                (pools::table(&pools, totals.slots_per_endpoint))
+                (pools::summary(&pools, totals.slots_per_endpoint))
             }
-            section { h2 { "Nodes" } (nodes(&cluster.nodes)) }
+            section { h2 { "Libra's nodes" } (nodes(&cluster.nodes)) }
         }
-        @for (title, state, statements) in [
-            ("Running", "running", &running),
-            ("Waiting", "queued", &queued),
-            ("Newest failures", "failed", &failed),
-        ] {
-            section {
-                h2 { a href={ "/statements?state=" (state) } { (title) } }
-                @if let Some(others) = others.as_ref().filter(|_| state == "running") { p.muted { (others) "." } }
-                (parts::statements(statements))
-            }
-        }
+        (list("Newest failures", "failed", None, &failed))
     };
     Ok(visit.page("Overview", "/", &content))
+}
+
+fn list(
+    title: &str,
+    state: &str,
+    note: Option<String>,
+    statements: &[StatementSnapshot],
+) -> Markup {
+    html! {
+        section {
+            h2 { a href={ "/statements?state=" (state) } { (title) } }
+            @if let Some(note) = note { p.muted { (note) "." } }
+            (parts::statements(statements))
+        }
+    }
+}
+
+/// The batches that have not ended. The oldest come first, because those run.
+async fn running_batches(visit: &Visit) -> Result<Markup, ServiceError> {
+    let all = visit
+        .api
+        .service()
+        .recent_batches(&visit.caller, Duration::ZERO)
+        .await?;
+    let shown: Vec<Batch> = all
+        .iter()
+        .take(MAX_STATEMENTS)
+        .map(|it| Batch::of(it))
+        .collect();
+    Ok(html! {
+        section #batches {
+            h2 { a href="/batches" { "Running batches" } }
+            @if all.len() > shown.len() { p.muted { "The oldest " (shown.len()) " of " (all.len()) "." } }
+            @if shown.is_empty() { p.empty { "No batch runs." } } @else { (batches::table(&shown)) }
+        }
+    })
+}
+
+/// The tile that says whether Spark is up.
+fn spark(checkup: &Checkup) -> Markup {
+    let (up, down) = (checkup.servers_up, checkup.servers_down);
+    let state = match (up, down) {
+        (1.., 0) => "up",
+        (1.., _) => "partly down",
+        _ if down > 0 || checkup.failed_checks.contains(&Check::Servers) => "down",
+        _ if checkup.servers_starting > 0 => "starting",
+        _ => "on demand",
+    };
+    html! {
+        div #spark { dt { "Spark" } dd {
+            (parts::state(state))
+            @if up + down > 1 { span.muted { " " (up) " of " (up + down) " servers up" } }
+        } }
+    }
 }
 
 async fn newest_failures(visit: &Visit) -> Result<Vec<StatementSnapshot>, ServiceError> {
@@ -77,40 +136,38 @@ fn numbers(totals: &Totals, with_slot: u64, without_core: u64, nodes: &[Node]) -
         .filter(|node| node.state == NodeState::Up)
         .count();
     html! {
-        dl.numbers {
-            div { dt { "Running" } dd {
-                (with_slot)
-                @if without_slot > 0 {
-                    span.muted title="Streaming queries, results that wait for their client, queries that wait to run again" {
-                        " and " (without_slot) " without a slot"
-                    }
+        div { dt { "Running" } dd {
+            (with_slot)
+            @if without_slot > 0 {
+                span.muted title="Streaming queries, results that wait for their client, queries that wait to run again" {
+                    " and " (without_slot) " without a slot"
                 }
-            } }
-            div { dt { "Waiting" } dd {
-                (totals.queued)
-                @if without_core > 0 { span.muted { " and " (without_core) " for a core" } }
-            } }
-            div title={ "The limit is the setting " (totals.session_setting()) } {
-                dt { @if totals.shared { "Sessions of clients" } @else { "Sessions" } }
-                dd { (sessions) span.muted { " of " (limit) } }
             }
-            div { dt { "Nodes up" } dd { (up) span.muted { " of " (nodes.len()) } } }
+        } }
+        div { dt { "Waiting" } dd {
+            (totals.queued)
+            @if without_core > 0 { span.muted { " and " (without_core) " for a core" } }
+        } }
+        div title={ "The limit is the setting " (totals.session_setting()) } {
+            dt { @if totals.shared { "Sessions of clients" } @else { "Sessions" } }
+            dd { (sessions) span.muted { " of " (limit) } }
         }
+        div { dt { "Libra's nodes up" } dd { (up) span.muted { " of " (nodes.len()) } } }
     }
 }
 
 fn nodes(nodes: &[Node]) -> Markup {
     html! {
-        table {
+        table.stacked {
             (parts::head(&[("Node", ""), ("Address", ""), ("Role", ""), ("State", ""), ("Sessions", "number")]))
             tbody {
                 @for node in nodes {
                     tr id={ "node-" (node.node_id) } {
-                        td { (node.node_id) }
+                        td data-label="Node" { (node.node_id) }
                         td { (node.http) }
                         td { (role(node.role)) }
                         td { (parts::state(state(node.state))) }
-                        td.number { (node.sessions) }
+                        td.number data-label="Sessions" { (node.sessions) }
                     }
                 }
             }

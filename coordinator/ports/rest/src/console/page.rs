@@ -4,28 +4,49 @@ use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use libra_service::{Caller, Role};
+use libra_service::{Caller, Checkup, Role};
 use maud::{DOCTYPE, Markup, html};
 
 use super::assets::{ICON, SCRIPT, STYLE};
+use super::banner::banner;
 use crate::Api;
 use crate::extract::accept::EVENTS;
 use crate::problem::Problem;
 use crate::routes::{AnyHead, Head};
 
-/// The pages of the navigation: path, name, and the role that a user needs. `None` = all users.
-const PAGES: [(&str, &str, Option<Role>); 11] = [
-    ("/", "Overview", None),
-    ("/statements", "Statements", None),
-    ("/sessions", "Sessions", None),
-    ("/batches", "Batches", None),
-    ("/sql", "SQL editor", None),
-    ("/pools", "Pools", None),
-    ("/usage", "Usage", None),
-    ("/servers", "Servers", Some(Role::Viewer)),
-    ("/spark", "Spark", Some(Role::Viewer)),
-    ("/settings", "Settings", Some(Role::Viewer)),
-    ("/tokens", "Tokens", Some(Role::Admin)),
+/// A page of the navigation: path, name, and the role that a user needs. `None` = all users.
+type Link = (&'static str, &'static str, Option<Role>);
+
+const NAVIGATION: [(&str, &[Link]); 3] = [
+    (
+        "Work",
+        &[
+            ("/", "Overview", None),
+            ("/statements", "Statements", None),
+            ("/sessions", "Sessions", None),
+            ("/batches", "Batches", None),
+            ("/sql", "SQL editor", None),
+        ],
+    ),
+    (
+        "Cluster",
+        &[
+            ("/pools", "Pools", None),
+            ("/usage", "Usage", None),
+            ("/servers", "Servers", Some(Role::Viewer)),
+            ("/spark", "Spark", Some(Role::Viewer)),
+            ("/settings", "Settings", Some(Role::Viewer)),
+        ],
+    ),
+    (
+        "Access",
+        &[
+            ("/rights", "Rights", None),
+            ("/users", "Users", Some(Role::Viewer)),
+            ("/groups", "Groups", Some(Role::Viewer)),
+            ("/tokens", "Tokens", Some(Role::Admin)),
+        ],
+    ),
 ];
 
 /// The default name of a cluster. Pages do not show this name.
@@ -36,6 +57,7 @@ pub(super) struct Visit {
     pub(super) api: Api,
     pub(super) head: Head,
     pub(super) caller: Caller,
+    pub(super) checkup: Checkup,
 }
 
 impl FromRequestParts<Api> for Visit {
@@ -46,8 +68,10 @@ impl FromRequestParts<Api> for Visit {
             return Err(Problem::of_status(StatusCode::NOT_FOUND));
         }
         let AnyHead(head) = AnyHead::from_request_parts(parts, api).await?;
+        let caller = head.caller(api);
         Ok(Self {
-            caller: head.caller(api),
+            checkup: api.service().checkup(&caller).await,
+            caller,
             api: api.clone(),
             head,
         })
@@ -93,13 +117,18 @@ impl Visit {
                 @if cluster.cluster_name != DEFAULT_CLUSTER_NAME { span.muted { (cluster.cluster_name) } }
             }
             nav aria-label="Pages" {
-                @for (to, name, _) in PAGES.iter().filter(|(_, _, needed)| is_open(needed)) {
-                    a href=(to) aria-current=[(*to == path).then_some("page")] { (name) }
+                @for (heading, links) in NAVIGATION {
+                    span { (heading) }
+                    @for (to, name, _) in links.iter().filter(|(_, _, needed)| is_open(needed)) {
+                        a href=(to) aria-current=[(*to == path).then_some("page")] { (name) }
+                    }
                 }
             }
             span.who {
-                (self.caller.user())
-                @if self.caller.identity().is_some() { span.muted { (role.label()) } }
+                @if self.caller.identity().is_some() {
+                    a href={ "/users/" (self.caller.user()) } { (self.caller.user()) }
+                    span.muted { (role.label()) }
+                } @else { (self.caller.user()) }
             }
             @if self.caller.identity().is_some() {
                 form method="post" action={ "/logout?user=" (self.caller.user()) } { button.quiet { "Log out" } }
@@ -108,7 +137,14 @@ impl Visit {
         respond(
             StatusCode::OK,
             &nodes,
-            &document(title, &nodes, self.caller.user().as_str(), &frame, content),
+            &document(
+                title,
+                &nodes,
+                self.caller.user().as_str(),
+                &frame,
+                &self.checkup,
+                content,
+            ),
         )
     }
 }
@@ -116,7 +152,11 @@ impl Visit {
 /// A page without navigation, for users who may not be logged in.
 pub(super) fn public_page(status: StatusCode, title: &str, content: &Markup) -> Response {
     let frame = html! { a.brand href="/" { "Libra" } nav {} };
-    respond(status, "", &document(title, "", "", &frame, content))
+    respond(
+        status,
+        "",
+        &document(title, "", "", &frame, &Checkup::default(), content),
+    )
 }
 
 /// Redirects the browser after a change.
@@ -124,7 +164,14 @@ pub(super) fn redirect_to(path: &str) -> Response {
     Redirect::to(path).into_response()
 }
 
-fn document(title: &str, nodes: &str, user: &str, frame: &Markup, content: &Markup) -> Markup {
+fn document(
+    title: &str,
+    nodes: &str,
+    user: &str,
+    frame: &Markup,
+    checkup: &Checkup,
+    content: &Markup,
+) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" data-nodes=(nodes) data-user=(user) {
@@ -143,6 +190,7 @@ fn document(title: &str, nodes: &str, user: &str, frame: &Markup, content: &Mark
                     button #theme type="button" aria-label="Theme" hidden { "◐" }
                 }
                 div #notice role="status" hidden {}
+                aside #banner aria-label="Problems" aria-live="polite" { (banner(checkup)) }
                 main #main tabindex="-1" { (content) }
             }
         }

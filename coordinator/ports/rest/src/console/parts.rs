@@ -3,14 +3,16 @@
 use std::borrow::Cow;
 
 use chrono::{DateTime, Utc};
-use libra_api::Timestamp;
 pub(super) use libra_api::readable_duration as duration;
+use libra_api::{Timestamp, readable_bytes};
 use libra_proto::admin::WaitReason;
 use libra_proto::registry::{StatementError, StatementRecord, StatementState};
 use libra_proto::secrets;
-use libra_service::StatementSnapshot;
 use libra_service::clock::now_ms;
+use libra_service::{StatementSnapshot, client_of_statement, without_dbt_comment};
 use maud::{Markup, html};
+
+use super::query::statements_with;
 
 /// Lists show at most this many characters of a statement or an error.
 const MAX_EXCERPT_CHARS: usize = 200;
@@ -19,13 +21,24 @@ const MAX_EXCERPT_CHARS: usize = 200;
 pub(super) const SPARK_BUSY: &str =
     "Spark still computes it. Until that ends, its slot stays taken.";
 
+/// The note for a statement that clients see as running, although Spark is gone.
+pub(super) const SPARK_LOST: &str = "It has lost its connection to Spark, and waits for a new one.";
+
 /// A point in time. `console.js` converts it to the browser's time zone.
 pub(super) fn time(ms: u64) -> Markup {
-    let utc = i64::try_from(ms)
+    html! { time datetime=(Timestamp::at(ms)) { (utc(ms).format("%Y-%m-%d %H:%M:%S UTC")) } }
+}
+
+pub(super) fn utc(ms: u64) -> DateTime<Utc> {
+    i64::try_from(ms)
         .ok()
-        .and_then(DateTime::<Utc>::from_timestamp_millis);
-    let utc = utc.unwrap_or_default().format("%Y-%m-%d %H:%M:%S UTC");
-    html! { time datetime=(Timestamp::at(ms)) { (utc) } }
+        .and_then(DateTime::from_timestamp_millis)
+        .unwrap_or_default()
+}
+
+/// The tags of a statement. Each links to all statements with it.
+pub(super) fn tags(tags: &[String]) -> Markup {
+    html! { @for tag in tags { a.tag href=(statements_with("tag", tag)) { (tag) } " " } }
 }
 
 /// How long a statement has waited and how long it has run, both in ms.
@@ -76,7 +89,7 @@ pub(super) fn error_line(error: &StatementError) -> Markup {
 }
 
 /// Why a statement waits. `None` if it does not wait.
-pub(super) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>> {
+pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>> {
     let waiting_for = statement.waiting_for.as_ref()?;
     let with_message = |why: &str| {
         let text = format!("{why}: {}", waiting_for.message);
@@ -132,10 +145,10 @@ pub(super) fn statements(statements: &[StatementSnapshot]) -> Markup {
         return html! { p.empty { "No statements." } };
     }
     html! {
-        table.statements {
+        table.statements.stacked {
             (head(&[
-                ("Accepted", ""), ("User", ""), ("Pool", ""), ("State", ""), ("Duration", "number"),
-                ("Statement", ""),
+                ("Id, accepted", ""), ("State", ""), ("User, client", ""), ("Pool", ""), ("Duration", "number"),
+                ("Core time", "number"), ("Statement", ""),
             ]))
             tbody { @for statement in statements { (row(statement)) } }
         }
@@ -147,25 +160,35 @@ fn row(statement: &StatementSnapshot) -> Markup {
     let job = statement.job();
     let (queued_ms, ran_ms) = times(record);
     let is_queued = record.state() == StatementState::Queued;
-    let text = excerpt(&record.code);
+    let text = excerpt(without_dbt_comment(&record.code));
     let progress = statement
         .live
         .progress
         .filter(|it| record.state() == StatementState::Running && it.total_tasks > 0);
     html! {
         tr id=(job) {
-            td { (time(record.submitted_at_ms)) }
-            td { (record.user) }
-            td { (record.pool) }
-            td { (state(record.state().label())) }
+            td.short { a href={ "/statements/" (job) } { (job) } " " small { (time(record.submitted_at_ms)) } }
+            td.short { (state(record.state().label())) }
+            td { (record.user) " " small { (client_of_statement(record)) } }
+            td.short data-label="Pool" { (record.pool) }
             td.number title={ "waited " (duration(queued_ms)) ", ran " (duration(ran_ms)) } {
                 @if is_queued { span.muted { "waits " (duration(queued_ms)) } } @else { (duration(ran_ms)) }
             }
+            td.number data-label="Core time" {
+                @if record.reused_from().is_some() { span.muted { "reused" } }
+                @else if let Some(usage) = &statement.usage {
+                    (duration(usage.core_ms))
+                    @if usage.read_bytes > 0 { " " small { (readable_bytes(usage.read_bytes)) " read" } }
+                }
+            }
             td.text {
-                a href={ "/statements/" (job) } { code { (text) } }
-                @if let Some(description) = &record.description { span.muted { (excerpt(description)) } }
+                @if record.description.is_some() || !record.tags.is_empty() {
+                    span { (excerpt(record.description.as_deref().unwrap_or_default())) " " (tags(&record.tags)) }
+                }
+                @if !text.is_empty() { a href={ "/statements/" (job) } { code { (text) } } }
                 @if let Some(error) = &record.error { (error_line(error)) }
                 @if let Some(why) = waiting(statement) { span.muted { "Waits: " (why) } }
+                @if statement.is_reconnecting() && !statement.has_ended() { span.error { (SPARK_LOST) } }
                 @if statement.is_spark_busy { span.muted { (SPARK_BUSY) } }
                 @if let Some(progress) = progress {
                     span.muted { (progress.completed_tasks) " of " (progress.total_tasks) " tasks" }

@@ -24,6 +24,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         },
         Err(error) => return Err(error.into()),
     };
+    let content = html! { h1 { "Plan" } (content) };
     Ok(visit.page(&path.job.to_string(), "/statements", &content))
 }
 
@@ -89,6 +90,7 @@ fn rows(step: &PlanStep, profile: &Profile, is_slowest: bool) -> Markup {
                             @for _ in 0..step.depth { i {} }
                             div {
                                 div.what title=[operator.name.as_ref()] { (with_names(&operator.what)) }
+                                @if let Some(detail) = &operator.detail { div.muted { (with_names(detail)) } }
                                 @if index == 0 { @for remark in &remarks { div.remark { (with_names(remark)) } } }
                             }
                         }

@@ -4,10 +4,12 @@ use axum::response::Response;
 use libra_proto::admin::{
     Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample, ServerGroupSettings,
 };
+use libra_service::SparkServer;
 use maud::{Markup, html};
 
+use super::chart::{Chart, Series, Shape, Unit};
 use super::page::Visit;
-use super::parts::{excerpt, facts, head, percent, state, time};
+use super::parts::{bar, excerpt, facts, head, percent, state, time};
 use super::query::of_form;
 use crate::problem::Problem;
 
@@ -17,6 +19,8 @@ const MAX_CHART_MS: u64 = 86_400_000;
 const LISTED_CHANGES: usize = 10;
 /// The list of all groups shows this many things that pin each server.
 const LISTED_PINS: usize = 3;
+/// The overview shows this many servers.
+const SUMMARY_SERVERS: usize = 10;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["group"]);
@@ -68,7 +72,7 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
                 }
             }
             @if group.servers.is_empty() { p.empty { "No server runs." } } @else {
-                table.servers {
+                table.servers.stacked {
                     (head(&[
                         ("Server", ""), ("State", ""), ("Since", ""), ("Sessions", "number"), ("Running", "number"),
                         ("Waiting", "number"), ("Reason", ""),
@@ -105,7 +109,7 @@ fn server(server: &Server, max_pins: usize, group_path: &str) -> Markup {
     html! {
         tr id={ "server-" (server.id) } {
             th scope="row" { (server.id) }
-            td { (state(&server.state().label())) }
+            td { (state_of(server)) }
             td { @if server.since_ms != 0 { (time(server.since_ms)) } }
             td.number data-label="Sessions" { (server.sessions) }
             td.number data-label="Running" { (server.running) }
@@ -137,40 +141,83 @@ fn change(change: &ServerGroupChange, in_full: bool) -> Markup {
     }
 }
 
-/// Need and servers over time. The labels are HTML, so they keep their size when the drawing is stretched.
+/// Need and servers over time. Nothing if the group has never had either.
 fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
-    let highest =
-        |value: fn(&ServerGroupSample) -> u32| samples.iter().map(value).max().unwrap_or(0);
-    let (need, servers) = (highest(|it| it.need), highest(|it| it.servers));
-    let top = need.max(servers);
-    let Some(first) = samples.first().filter(|_| top > 0) else {
+    if samples.iter().all(|it| it.need == 0 && it.servers == 0) {
         return html! {};
+    }
+    let starts_ms = samples
+        .iter()
+        .map(|it| it.at_ms.max(now_ms.saturating_sub(MAX_CHART_MS)));
+    let series = |name: &str, colour, value: fn(&ServerGroupSample) -> u32| Series {
+        name: name.to_owned(),
+        colour,
+        values: samples.iter().map(|it| value(it).into()).collect(),
     };
-    let from_ms = first.at_ms.max(now_ms.saturating_sub(MAX_CHART_MS));
-    let steps = |value: fn(&ServerGroupSample) -> u32| {
-        let steps = samples.iter().map(|it| {
-            let x = percent(
-                it.at_ms.saturating_sub(from_ms),
-                now_ms.saturating_sub(from_ms),
-            );
-            format!("H{:.2}V{}", x.min(100.0), top - value(it))
-        });
-        format!("M0 {top}{}H100", steps.collect::<String>())
-    };
+    Chart {
+        title: "Servers and need",
+        note: "the highest values of each minute",
+        shape: Shape::Lines,
+        unit: Unit::Count,
+        edges_ms: &starts_ms.chain([now_ms]).collect::<Vec<_>>(),
+        series: vec![
+            series("servers", 0, |it| it.servers),
+            series("need", 1, |it| it.need),
+        ],
+    }
+    .draw()
+}
+
+/// A server that Libra cannot use is down, whatever the registry has recorded.
+fn state_of(server: &Server) -> Markup {
+    if server.unreachable {
+        state("down")
+    } else {
+        state(&server.state().label())
+    }
+}
+
+/// The servers of all groups, for the overview. Those that are down come first.
+pub(super) fn summary(mut servers: Vec<SparkServer>) -> Markup {
+    servers.sort_by_key(|it| !it.server.unreachable);
     html! {
-        figure.chart {
-            div.scale aria-hidden="true" { span { (top) } span { "0" } }
-            svg role="img" viewBox={ "0 0 100 " (top) } preserveAspectRatio="none"
-                aria-label={ "Need and servers over time. Highest need: " (need) ". Most servers: " (servers) "." } {
-                path.have d={ (steps(|it| it.servers)) "V" (top) "Z" } {}
-                path.need d=(steps(|it| it.need)) {}
+        @if servers.is_empty() { p.empty { "No server runs." } } @else {
+            table.stacked {
+                (head(&[
+                    ("Server", ""), ("State", ""), ("Server group", ""), ("Version", ""), ("Cores in use", ""),
+                    ("Slots in use", ""), ("Sessions", "number"),
+                ]))
+                tbody { @for it in servers.iter().take(SUMMARY_SERVERS) { (summary_row(it)) } }
             }
-            div.period { (time(from_ms)) span { "now" } }
-            figcaption.legend {
-                span.key data-key="have" { "servers" }
-                span.key data-key="need" { "need" }
-                span { "Within a minute, the chart shows the highest values." }
-            }
+        }
+        @if servers.len() > SUMMARY_SERVERS { p { a href="/servers" { "All " (servers.len()) " servers" } } }
+    }
+}
+
+fn summary_row(
+    SparkServer {
+        server,
+        group,
+        slots,
+        version,
+        cores,
+    }: &SparkServer,
+) -> Markup {
+    let in_use = |used: u32, total: u32| {
+        let text = format!("{used} of {total}");
+        html! { span.meter { (text) (bar(&text, &[("running", percent(used.into(), total.into()))], &[])) } }
+    };
+    let unknown =
+        html! { span.muted title="Libra's plug-in in this server has not told it" { "unknown" } };
+    html! {
+        tr {
+            th scope="row" { (server.id) }
+            td { (state_of(server)) }
+            td data-label="Server group" { (group) }
+            td data-label="Version" { @if let Some(version) = version { (version) } @else { (unknown) } }
+            td data-label="Cores in use" { @if let Some(it) = cores { (in_use(it.used, it.total)) } @else { (unknown) } }
+            td data-label="Slots in use" { (in_use(server.running, *slots)) }
+            td.number data-label="Sessions" { (server.sessions) }
         }
     }
 }
@@ -190,11 +237,7 @@ mod tests {
         });
         let drawn = chart(&samples, hour(48)).into_string();
         assert!(
-            drawn.contains(r#""M0 3H0.00V2H25.00V1H75.00V3H100V3Z""#),
-            "{drawn}"
-        );
-        assert!(
-            drawn.contains(r#""M0 3H0.00V2H25.00V0H75.00V3H100""#),
+            drawn.contains("V75.0H25.00V25.0H75.00V100.0H100.00"),
             "{drawn}"
         );
         assert_eq!(chart(&samples[2..], hour(48)).into_string(), "");

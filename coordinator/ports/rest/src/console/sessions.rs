@@ -4,8 +4,8 @@ use axum::response::Response;
 use libra_api::Session;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::Mode;
-use libra_proto::types::SessionId;
-use libra_service::{SessionFilter, StatementFilter};
+use libra_proto::types::UserName;
+use libra_service::{Role, SessionFilter, StatementFilter};
 use maud::{Markup, html};
 
 use super::page::{Visit, redirect_to};
@@ -19,46 +19,58 @@ use crate::routes::sessions::view;
 const PAGE_SIZE: usize = 100;
 
 pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
-    let mut query = of_form(visit.head.uri(), &["after"]);
-    let after = query.parsed::<SessionId>("after", "a session id");
+    let uri = visit.head.uri();
+    let mut query = of_form(uri, &["user", "page"]);
+    let filter = SessionFilter {
+        user: query
+            .parsed::<UserName>("user", "the name of a user")
+            .map(String::from),
+        ..SessionFilter::default()
+    };
+    let page = query.number("page", &(1..=1_000_000), 1) as usize;
     query.finish()?;
-    let all = SessionFilter::default();
     let service = visit.api.service();
-    let page = service
-        .sessions(&visit.caller, &all, after.as_ref(), PAGE_SIZE)
+    let (sessions, total) = service
+        .sessions_by_last_use(&visit.caller, &filter, (page - 1) * PAGE_SIZE, PAGE_SIZE)
         .await?;
-    let sessions = page.sessions.iter();
-    let sessions: Vec<Session> = sessions.map(|it| view(&visit.caller, it)).collect();
+    let link = |page: usize| with_parameters(uri, &[("page", &page.to_string())]);
     let content = html! {
-        h1 { "Sessions " span.muted { (page.total) } }
+        h1 { "Sessions " span.muted { (total) } }
+        @if visit.role() != Role::User {
+            form #search.search method="get" action="/sessions" role="search" {
+                label { "User" input name="user" value=[filter.user.as_deref()]; }
+                button { "Search" }
+            }
+        }
         @if sessions.is_empty() { p.empty { "No sessions." } } @else {
-            section { table {
+            section { table.stacked {
                 (head(&[
-                    ("Session", ""), ("User", ""), ("State", ""), ("Server group", ""), ("Running", "number"),
-                    ("Waiting", "number"), ("All", "number"), ("Node", "number"), ("Last used", ""),
+                    ("Session", ""), ("State", ""), ("User", ""), ("Client", ""), ("Last used", ""), ("Server group", ""),
+                    ("Running", "number"), ("Waiting", "number"), ("Statements", "number"),
                 ]))
-                tbody { @for session in &sessions { (row(session)) } }
+                tbody { @for it in &sessions { (row(&view(&visit.caller, it), it.client)) } }
             } }
         }
-        @if let Some(next) = &page.next {
-            nav.pages aria-label="More" { a rel="next" href=(with_parameters(visit.head.uri(), &[("after", next)])) { "Next page" } }
+        nav.pages aria-label="More" {
+            @if page > 1 { a rel="prev" href=(link(page - 1)) { "Previous page" } }
+            @if page * PAGE_SIZE < total { a rel="next" href=(link(page + 1)) { "Next page" } }
         }
     };
     Ok(visit.page("Sessions", "/sessions", &content))
 }
 
-fn row(session: &Session) -> Markup {
+fn row(session: &Session, client: &str) -> Markup {
     html! {
         tr id={ "session-" (session.session_id) } {
-            td { a href={ "/sessions/" (session.session_id) } { (session.session_id) } }
-            td { (session.user) }
+            th scope="row" { a href={ "/sessions/" (session.session_id) } { (session.session_id) } }
             td { (state(label(session.state))) }
-            td { (session.server_group) @if session.parked { span.muted { " (parked)" } } }
-            td.number { (session.statements.running) }
-            td.number { (session.statements.queued) }
-            td.number { (session.statements.total) }
-            td.number { (session.owner.node_id) }
-            td { (time(session.last_activity.millis())) }
+            td { (session.user) }
+            td.short data-label="Client" { (client) }
+            td data-label="Last used" { (time(session.last_activity.millis())) }
+            td data-label="Server group" { (session.server_group) @if session.parked { span.muted { " (parked)" } } }
+            td.number data-label="Running" { (session.statements.running) }
+            td.number data-label="Waiting" { (session.statements.queued) }
+            td.number data-label="Statements" { (session.statements.total) }
         }
     }
 }
@@ -78,10 +90,8 @@ fn label(state: SessionState) -> &'static str {
 pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
     let service = visit.api.service();
-    let session = view(
-        &visit.caller,
-        &service.session_or_new_default(&visit.caller, &id).await?,
-    );
+    let snapshot = service.session_or_new_default(&visit.caller, &id).await?;
+    let session = view(&visit.caller, &snapshot);
     let filter = StatementFilter {
         session: Some(id),
         ..StatementFilter::default()
@@ -106,7 +116,7 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
             }
         }
         @if let Some(error) = &session.error { pre.error { (error.error_class) ": " (error.message) } }
-        (about(&session, visit.is_admin()))
+        (about(&session, snapshot.client, visit.is_admin()))
         @if !session.resets.is_empty() {
             section {
                 h2 { "Resets" }
@@ -135,16 +145,17 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
         }
         section { h2 { "Statements" } (statements(&page.statements)) }
         @if page.next.is_some() {
-            nav.pages { a href={ "/statements?session=" (session.session_id) } { "All statements of this session" } }
+            nav.pages aria-label="More" { a href={ "/statements?session=" (session.session_id) } { "All statements of this session" } }
         }
     };
     Ok(visit.page(&session.session_id, "/sessions", &content))
 }
 
-fn about(session: &Session, is_admin: bool) -> Markup {
+fn about(session: &Session, client: &str, is_admin: bool) -> Markup {
     let text = |text: &str| html! { (text) };
     let mut known = vec![
         ("User", text(&session.user)),
+        ("Client", text(client)),
         (
             "Node",
             html! { (session.owner.node_id) " (" (session.owner.http) ")" },

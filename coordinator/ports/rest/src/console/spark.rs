@@ -19,7 +19,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         @for of_server in promises.chunk_by(|one, other| one.server == other.server) {
             section {
                 h2 { (of_server[0].server) }
-                table {
+                table.stacked {
                     (parts::head(&[("Promise", ""), ("State", ""), ("Why", ""), ("What to do", "")]))
                     tbody { @for promise in of_server { (promise_row(promise)) } }
                 }
@@ -28,7 +28,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         section {
             h2 { "Locks of tables" }
             @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
-                table {
+                table.stacked {
                     (parts::head(&[("Table or folder", ""), ("State", ""), ("Owner", ""), ("Statement", "")]))
                     tbody { @for lock in &locks { (lock_row(lock)) } }
                 }

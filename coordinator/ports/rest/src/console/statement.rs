@@ -9,21 +9,27 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderValue, header};
 use libra_api::{Rows, StatementResult};
+use libra_proto::admin::WaitReason;
 use libra_proto::registry::{QueryContext, StatementError, StatementRecord, StatementState};
 use libra_proto::secrets;
 use libra_proto::sql::KEYWORDS;
 use libra_proto::types::{JobId, SessionId};
-use libra_service::{ErrorCode, Role, ServiceError, StatementSnapshot, unreadable};
+use libra_service::{
+    ErrorCode, Role, ServiceError, StatementSnapshot, client_of_statement, unreadable,
+};
 use libra_storage::{MAX_SHEET_ROWS, ReadError, RenderOptions, ResultReader};
 use maud::{Markup, html};
 use serde_json::value::RawValue;
 use tokio_util::io::ReaderStream;
 
 use super::page::{Visit, redirect_to};
-use super::parts::{SPARK_BUSY, bar, duration, facts, percent, state, time, times, waiting};
+use super::parts::{
+    SPARK_BUSY, SPARK_LOST, bar, duration, facts, percent, state, tags, time, times, waiting,
+};
 use super::pools::running_summary;
 use super::profile;
 use super::query::statements_with;
+use super::rights::{missing_of, table_path};
 use super::sessions::spark_page;
 use super::usage::consumed;
 use crate::Api;
@@ -80,8 +86,10 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
                 a.button.again href={ "/sql?job=" (statement.job()) } { "Open in the editor" }
             }
         }
+        (sender(record))
         (progress(&statement, others, sees_all))
         @if let Some(error) = &record.error { (failure(error)) }
+        (missing_of(&visit, record).await)
         @if view.reused.is_some() {
             p #reuse {
                 "Spark did not run this query. It got the result of "
@@ -106,10 +114,31 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     Ok(visit.page(&statement.job().to_string(), "/statements", &content))
 }
 
-/// Lists the tables that the statement has used. Each name links to all statements that have used that table.
+/// Whose statement it is, and what it is for.
+fn sender(record: &StatementRecord) -> Markup {
+    let link =
+        |condition, name: &str| html! { a href=(statements_with(condition, name)) { (name) } };
+    let mut known = vec![
+        ("User", link("user", &record.user)),
+        ("Pool", link("pool", &record.pool)),
+        ("Client", html! { (client_of_statement(record)) }),
+    ];
+    known.extend(
+        record
+            .description
+            .iter()
+            .map(|it| ("Description", html! { (it) })),
+    );
+    if !record.tags.is_empty() {
+        known.push(("Tags", tags(&record.tags)));
+    }
+    html! { div.about.sender { (facts(&known)) } }
+}
+
+/// Lists the tables that the statement has used.
 fn tables(record: &StatementRecord) -> Markup {
     let links = |names: &[String]| {
-        html! { @for name in names { a href=(statements_with("table", name)) { code { (name) } } " " } }
+        html! { @for name in names { a href=(table_path(name)) { code { (name) } } " " } }
     };
     html! {
         @if !record.reads.is_empty() || !record.writes.is_empty() {
@@ -152,10 +181,13 @@ fn progress(statement: &StatementSnapshot, others: Option<String>, sees_all: boo
                     }
                     @if let Some(others) = others { " Now " (others) ". " }
                     @if sees_all { a href="/statements?state=running" { "What runs now" } }
+                    @if statement.waiting_for.as_ref().is_some_and(|it| it.reason() == WaitReason::Slot) {
+                        small { "A Spark server runs only a set number of statements at once. Each of them takes one slot until it ends." }
+                    }
                 }
             }
             @if statement.is_spark_busy { p.waiting { (SPARK_BUSY) } }
-            @if statement.live.reconnecting { p.waiting { "The connection to Spark is lost and is being restored. The statement goes on." } }
+            @if statement.is_reconnecting() && !statement.has_ended() { p.waiting { (SPARK_LOST) } }
             @if let Some(progress) = progress {
                 p {
                     progress max=(progress.total_tasks.max(1)) value=(progress.completed_tasks) aria-label="Tasks done" {}
@@ -326,14 +358,11 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
         ended_on => ended_on,
     };
     let mut known = vec![
-        ("User", html! { (record.user) }),
-        ("Pool", html! { (record.pool) }),
         (
             "Session",
             html! { a href={ "/sessions/" (record.session_id) } { (record.session_id) } },
         ),
         ("Node", html! { (node) }),
-        ("Sent by", html! { (record.source().label()) }),
         ("Accepted", when(record.submitted_at_ms)),
         ("Started", when(record.started_at_ms)),
         ("Ended", when(record.completed_at_ms)),
@@ -342,9 +371,6 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
             html! { code { (record.operation_id) } },
         ),
     ];
-    if let Some(description) = &record.description {
-        known.push(("Description", html! { (description) }));
-    }
     if !record.parameters.is_empty() {
         known.push(("Parameters", html! { code { (record.parameters) } }));
     }

@@ -185,6 +185,8 @@ fn form(search: &Search, pools: &[&str], sees_others: bool) -> Markup {
             @if sees_others {
                 label { "User" input name="user" value=[filter.user.as_deref()]; }
             }
+            label { "Tag" input name="tag" value=[filter.tag.as_deref()]; }
+            label { "Table" input name="table" value=[filter.table.as_deref()] placeholder="sales.orders"; }
             label {
                 "State"
                 select name="state" {
@@ -205,12 +207,10 @@ fn form(search: &Search, pools: &[&str], sees_others: bool) -> Markup {
                 input type="datetime-local" name="until" value=(time(filter.until_ms)); }
             label { "Longer than (s)" input type="number" min="0" name="longer-than" value=[longer_than]; }
             @if let Some(session) = &filter.session { label { "Session" input name="session" value=(session); } }
-            @if let Some(tag) = &filter.tag { label { "Tag" input name="tag" value=(tag); } }
-            @if let Some(table) = &filter.table { label { "Table" input name="table" value=(table); } }
             @if let Some((word, _)) = VIEWS.iter().find(|(_, view)| *view == search.view) {
                 input type="hidden" name="show" value=(word);
             }
-            button { "Search" }
+            button.primary { "Search" }
         }
     }
 }

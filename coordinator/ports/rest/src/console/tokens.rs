@@ -5,14 +5,16 @@ use std::time::Duration;
 use axum::extract::{Form, Path};
 use axum::response::Response;
 use http::{HeaderValue, header};
-use libra_proto::registry::TokenRecord;
-use libra_service::clock::now_ms;
+use libra_proto::admin::Token;
 use libra_service::{NewToken, READER, Role};
 use maud::{Markup, html};
 use serde::Deserialize;
 
+use super::listing::Listing;
 use super::page::{Visit, redirect_to};
 use super::parts::{head, state, time};
+use super::query::of_form;
+use super::users::{authentication_note, last_use, links, user_link};
 use crate::problem::Problem;
 
 const DAY_SECONDS: u64 = 86_400;
@@ -27,33 +29,23 @@ const LIFETIMES: [(&str, u64); 5] = [
 const DEFAULT_DAYS: u64 = 90;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
     page(&visit, None).await
 }
 
 async fn page(visit: &Visit, made: Option<Markup>) -> Result<Response, Problem> {
-    let tokens = visit.api.service().tokens(&visit.caller).await?;
-    // The caller has no identity if authentication is off.
-    let is_open = visit.caller.identity().is_none();
+    let mut query = of_form(visit.head.uri(), &["search", "page"]);
+    let listing = Listing::of(&mut query);
+    query.finish()?;
+    let mut tokens = visit.api.service().tokens(&visit.caller).await?;
+    tokens.retain(|it| listing.matches([&it.user, &it.name, &it.id, &it.role, &it.state]));
+    tokens.sort_by_key(|it| it.state != "valid");
     let content = html! {
         h1 { "Tokens" }
-        @if is_open {
-            p.waiting {
-                "Authentication is off: everybody may do everything here, without a token. "
-                "Tokens count once " code { "libra.security.authentication" } " has " code { "token" } "."
-            }
-        }
+        (authentication_note(visit))
         (made.unwrap_or_default())
         section { (form()) }
-        @if tokens.is_empty() { p.empty { "No tokens." } } @else {
-            section { table {
-                (head(&[
-                    ("User", ""), ("Groups", ""), ("Role", ""), ("Created", ""), ("Expires", ""),
-                    ("State", ""), ("Id", ""),
-                ]))
-                tbody { @for token in &tokens { (row(token)) } }
-            } }
-        }
+        (listing.search_form("/tokens", "user, name, id, role or state"))
+        (listing.show(visit.head.uri(), "tokens", &tokens, |it| table(visit, it)))
     };
     Ok(visit.page("Tokens", "/tokens", &content))
 }
@@ -61,10 +53,11 @@ async fn page(visit: &Visit, made: Option<Markup>) -> Result<Response, Problem> 
 fn form() -> Markup {
     html! {
         div.card #new-token {
-            div.title { h3 { "New token" } }
+            div.title { h2 { "New token" } }
             form.fields #fields-of-new-token method="post" action="/tokens" autocomplete="off" {
                 label { "User" input name="user" required maxlength="128" placeholder="who sends requests with it"; }
-                label { "Groups" input name="groups" placeholder="none, or names with commas"; }
+                label { "Name" input name="name" maxlength="256" placeholder="what it is for, such as laptop"; }
+                label { "Groups that the user joins" input name="groups" placeholder="none, or names with commas"; }
                 label {
                     "Role"
                     select name="role" {
@@ -86,25 +79,41 @@ fn form() -> Markup {
     }
 }
 
-fn row(token: &TokenRecord) -> Markup {
-    let has_expired = token.expires_at_ms != 0 && token.expires_at_ms <= now_ms();
+pub(super) fn table(visit: &Visit, tokens: &[Token]) -> Markup {
+    html! {
+        table.stacked {
+            (head(&[
+                ("User", ""), ("Name", ""), ("Groups", ""), ("Role", ""), ("Last used", ""), ("Created", ""),
+                ("Expires", ""), ("State", ""),
+            ]))
+            tbody { @for token in tokens { (row(token, visit.is_admin())) } }
+        }
+    }
+}
+
+fn row(token: &Token, may_revoke: bool) -> Markup {
     html! {
         tr id={ "token-" (token.id) } {
-            td { (token.user) }
-            td { (token.groups.join(", ")) }
-            td { (token.role) }
-            td { (time(token.created_at_ms)) " by " (token.created_by) }
-            td { @if token.expires_at_ms == 0 { "never" } @else { (time(token.expires_at_ms)) } }
-            td {
-                @if token.revoked_at_ms != 0 { (state("revoked")) }
-                @else if has_expired { (state("expired")) }
-                @else {
+            td data-label="User" { (user_link(&token.user)) }
+            td.names data-label="Name" { (token.name) " " code.muted { (token.id) } }
+            td.names data-label="Groups" {
+                (links(&token.groups, |name| html! { (name) }))
+                @if !token.withheld_groups.is_empty() {
+                    div.muted { "not " (token.withheld_groups.join(", ")) ", as before the upgrade" }
+                }
+            }
+            td data-label="Role" { (token.role) }
+            td data-label="Last used" { (last_use(token.last_used_at_ms)) }
+            td data-label="Created" { (time(token.created_at_ms)) " by " (token.created_by) }
+            td data-label="Expires" { @if token.expires_at_ms == 0 { "never" } @else { (time(token.expires_at_ms)) } }
+            td data-label="State" {
+                (state(&token.state)) " "
+                @if may_revoke && matches!(token.state.as_str(), "valid" | "disabled") {
                     form.inline method="post" action={ "/tokens/" (token.id) "/revoke" } {
                         button.danger data-confirm={ "Revoke the token of " (token.user) "?" } { "Revoke" }
                     }
                 }
             }
-            td { code { (token.id) } }
         }
     }
 }
@@ -113,6 +122,8 @@ fn row(token: &TokenRecord) -> Markup {
 #[derive(Debug, Deserialize)]
 pub(super) struct NewTokenForm {
     user: String,
+    #[serde(default)]
+    name: String,
     #[serde(default)]
     groups: String,
     #[serde(default)]
@@ -127,6 +138,7 @@ pub(super) async fn make(visit: Visit, Form(new): Form<NewTokenForm>) -> Result<
     let groups = groups.filter(|group| !group.is_empty());
     let new = NewToken {
         user: new.user.trim().to_owned(),
+        name: new.name.trim().to_owned(),
         groups: groups.map(str::to_owned).collect(),
         role: new.role,
         lifetime: (new.days != 0)
@@ -142,7 +154,7 @@ pub(super) async fn make(visit: Visit, Form(new): Form<NewTokenForm>) -> Result<
 }
 
 /// Shows a new token and how to use it. `console.js` keeps this part of the page during a refresh.
-fn made(token: &TokenRecord, secret: &str) -> Markup {
+fn made(token: &Token, secret: &str) -> Markup {
     html! {
         section.made id={ "made-" (token.id) } data-own="" {
             h2 { "The token of " (token.user) }

@@ -1,18 +1,19 @@
-//! `/usage`: what statements have consumed in Spark, by user, pool or tag.
+//! `/usage`: what statements have consumed in Spark, by user, group, pool or tag.
 
-use std::time::SystemTime;
+use std::ops::Range;
 
 use axum::extract::State;
 use axum::response::Response;
-use chrono::{DateTime, Datelike as _, Months, NaiveDate, Utc};
+use chrono::{DateTime, Datelike as _, Days, Months, NaiveDate, Utc};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
-use libra_service::ReuseSummary;
-use libra_storage::history::NamedUsage;
+use libra_service::{DailyUsage, Grouping, ReuseSummary};
+use libra_storage::history::{NamedUsage, UsageBy};
 use maud::{Markup, html};
 
+use super::chart::{Chart, Series, Shape, Unit};
 use super::page::Visit;
-use super::parts::{bar, duration, facts, head, percent};
+use super::parts::{bar, duration, facts, head, percent, utc};
 use super::query::{of_form, statements_with, with_parameters};
 use crate::Api;
 use crate::extract::accept::CSV;
@@ -20,29 +21,44 @@ use crate::problem::Problem;
 use crate::routes::AnyHead;
 use crate::routes::usage::{BY, PARAMETERS, in_format, selection};
 
+const DAY_MS: u64 = 86_400_000;
+/// Without a period, the page shows this many days. They always include all of last week.
+const DEFAULT_DAYS: u64 = 14;
+/// The history keeps the sums of this many days, today included.
+const MAX_DAYS: u64 = 398;
+/// The chart has a colour for this many names, and one for all others.
+const NAMED_IN_CHART: usize = 7;
+const MAX_ROWS: usize = 100;
+
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    let uri = visit.head.uri();
+    let (uri, service) = (visit.head.uri(), visit.api.service());
     let mut query = of_form(uri, &PARAMETERS);
-    let (by, period_ms) = selection(&mut query);
+    let (by, mut period_ms) = selection(&mut query);
     query.finish()?;
-    let (since, until) = (day(period_ms.start), day(period_ms.end));
+    let now_ms = service.now_ms();
+    if period_ms == (0..u64::MAX) {
+        period_ms.start = now_ms.saturating_sub((DEFAULT_DAYS - 1) * DAY_MS);
+    }
+    let [since, until] = [period_ms.start, period_ms.end].map(|ms| day(ms).unwrap_or_default());
     let word = BY.iter().find(|(_, it)| *it == by);
     let word = word.map_or("", |(word, _)| *word);
-    let service = visit.api.service();
-    let usage = service.usage(&visit.caller, by, period_ms).await?;
+    let edges_ms = midnights(&period_ms, now_ms);
+    let usage = service
+        .daily_usage(&visit.caller, by, period_ms, NAMED_IN_CHART)
+        .await?;
     let summary = service.reuse_summary(&visit.caller).await?;
-    let today = DateTime::<Utc>::from(SystemTime::now()).date_naive();
     let content = html! {
         h1 { "Usage" }
         form.search method="get" action="/usage" {
             input type="hidden" name="by" value=(word);
-            label { "From (UTC)" input type="date" name="since" value=[since]; }
-            label { "Before" input type="date" name="until" value=[until]; }
+            label { "From (UTC)" input type="date" name="since" value=(since); }
+            label { "Before" input type="date" name="until" value=(until); }
             button { "Show" }
         }
         nav.views aria-label="Periods" {
-            @for (name, since, until) in periods(today) {
-                a href=(with_parameters(uri, &[("since", &since), ("until", &until)])) { (name) }
+            @for (name, from, before) in periods(utc(now_ms).date_naive()) {
+                @let is_this = (from == since && before == until).then_some("true");
+                a href=(with_parameters(uri, &[("since", &from), ("until", &before)])) aria-current=[is_this] { (name) }
             }
         }
         nav.views aria-label="Views" {
@@ -51,14 +67,53 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
                 a href=(with_parameters(uri, &[("by", name)])) aria-current=[is_this] { "By " (name) }
             }
         }
-        section { (table(word, &usage)) }
+        section { (chart(&usage, &edges_ms)) }
+        section #sums { (table(word, by != Grouping::UserGroup, &usage.sums)) }
         p.muted {
+            @if usage.sums.len() > MAX_ROWS { "These are the first " (MAX_ROWS) " of " (usage.sums.len()) ". The download has all. " }
+            @if by == Grouping::UserGroup { "A user counts for each group that they are in now. " }
+            @if by == Grouping::Stored(UsageBy::Tag) { "A statement counts for each of its tags. " }
             "A statement counts some seconds after its end. Libra's plug-in in Spark measures it. "
-            a href={ "/usage.csv" (with_parameters(uri, &[])) } download="usage.csv" { "Download as CSV" }
+            a href={ "/usage.csv" (with_parameters(uri, &[("since", &since)])) } download="usage.csv" { "Download as CSV" }
         }
         (reuse(&summary))
     };
     Ok(visit.page("Usage", "/usage", &content))
+}
+
+/// The starts of the days of a period that can have sums, and the end of the last one.
+fn midnights(period_ms: &Range<u64>, now_ms: u64) -> Vec<u64> {
+    let end = period_ms.end.min(now_ms).div_ceil(DAY_MS);
+    let start = (period_ms.start / DAY_MS).max(end.saturating_sub(MAX_DAYS));
+    (start..=end).map(|day| day * DAY_MS).collect()
+}
+
+fn chart(usage: &DailyUsage, edges_ms: &[u64]) -> Markup {
+    let names = usage
+        .sums
+        .iter()
+        .take(NAMED_IN_CHART)
+        .map(|it| it.name.as_str());
+    let series = names
+        .chain(["all others"])
+        .enumerate()
+        .map(|(index, name)| {
+            let core_ms = |day: &[u64]| usage.days.get(&day[0]).map_or(0.0, |it| it[index] as f64);
+            Series {
+                name: name.to_owned(),
+                colour: index,
+                values: edges_ms.windows(2).map(core_ms).collect(),
+            }
+        });
+    Chart {
+        title: "Core time by day",
+        note: "how long Spark's processor cores have worked",
+        shape: Shape::DailyBars,
+        unit: Unit::Milliseconds,
+        edges_ms,
+        series: series.collect(),
+    }
+    .draw()
 }
 
 pub(super) async fn csv(
@@ -68,32 +123,33 @@ pub(super) async fn csv(
     in_format(&api, &head, CSV).await
 }
 
-/// Shows the sums as a table. `by` names the search condition that finds the statements of a row.
-fn table(by: &str, sums: &[NamedUsage]) -> Markup {
+/// Shows the sums as a table. If `has_links`, `by` is also the search condition that finds the statements of a row.
+fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
     let total_ms: u64 = sums.iter().map(|sum| sum.usage.core_ms).sum();
     html! {
         @if sums.is_empty() { p.empty { "No statements." } } @else {
-            table {
+            table.stacked {
                 (head(&[
-                    ("Name", ""), ("Share of the core time", "wide"), ("Core time", "number"), ("Read", "number"),
+                    (by, "capital"), ("Share of the core time", ""), ("Core time", "number"), ("Read", "number"),
                     ("Written", "number"), ("Shuffled", "number"), ("Spilled", "number"), ("Tasks", "number"),
                     ("Failed tasks", "number"), ("Statements", "number"), ("Reused", "number"),
                 ]))
                 tbody {
-                    @for NamedUsage { name, statements, usage } in sums {
+                    @for NamedUsage { name, statements, usage } in sums.iter().take(MAX_ROWS) {
                         @let share = percent(usage.core_ms, total_ms);
                         tr {
-                            td { a href=(statements_with(by, name)) { (name) } }
-                            td.wide { (bar(&format!("{share:.0} %"), &[("running", share)], &[])) }
-                            td.number { (duration(usage.core_ms)) }
-                            td.number { (readable_bytes(usage.read_bytes)) }
-                            td.number { (readable_bytes(usage.written_bytes)) }
-                            td.number { (readable_bytes(usage.shuffle_bytes)) }
-                            td.number { (readable_bytes(usage.spill_bytes)) }
-                            td.number { (usage.tasks) }
-                            td.number { (usage.failed_tasks) }
-                            td.number { (statements) }
-                            td.number { (usage.reused_results) }
+                            th scope="row" { @if has_links { a href=(statements_with(by, name)) { (name) } } @else { (name) } }
+                            @let text = format!("{share:.0} %");
+                            td { span.meter { (bar(&text, &[("running", share)], &[])) (text) } }
+                            td.number data-label="Core time" { (duration(usage.core_ms)) }
+                            td.number data-label="Read" { (readable_bytes(usage.read_bytes)) }
+                            td.number data-label="Written" { (readable_bytes(usage.written_bytes)) }
+                            td.number data-label="Shuffled" { (readable_bytes(usage.shuffle_bytes)) }
+                            td.number data-label="Spilled" { (readable_bytes(usage.spill_bytes)) }
+                            td.number data-label="Tasks" { (usage.tasks) }
+                            td.number data-label="Failed tasks" { (usage.failed_tasks) }
+                            td.number data-label="Statements" { (statements) }
+                            td.number data-label="Reused" { (usage.reused_results) }
                         }
                     }
                 }
@@ -151,14 +207,22 @@ pub(super) fn consumed(usage: &Usage) -> Markup {
 }
 
 /// The predefined periods: label, first day, and the day after the last one. An empty text means no limit.
-fn periods(today: NaiveDate) -> [(&'static str, String, String); 4] {
+fn periods(today: NaiveDate) -> [(&'static str, String, String); 6] {
     let month = today.with_day(1).unwrap_or(today);
     let last_month = month.checked_sub_months(Months::new(1)).unwrap_or(month);
+    let days_ago = |days: u64| (today - Days::new(days)).to_string();
+    let since_monday = u64::from(today.weekday().num_days_from_monday());
     [
         ("Today", today.to_string(), String::new()),
+        (
+            "Last week",
+            days_ago(since_monday + 7),
+            days_ago(since_monday),
+        ),
+        ("Last 14 days", days_ago(DEFAULT_DAYS - 1), String::new()),
         ("This month", month.to_string(), String::new()),
         ("Last month", last_month.to_string(), month.to_string()),
-        ("Last 13 months", String::new(), String::new()),
+        ("Last 13 months", days_ago(MAX_DAYS - 1), String::new()),
     ]
 }
 
@@ -176,7 +240,8 @@ mod tests {
     #[test]
     fn the_last_month_ends_where_this_one_begins() {
         let today = NaiveDate::from_ymd_opt(2027, 1, 31).unwrap();
-        let [_, this_month, last_month, _] = periods(today);
+        let [_, last_week, _, this_month, last_month, _] = periods(today);
+        assert_eq!([last_week.1, last_week.2], ["2027-01-18", "2027-01-25"]);
         assert_eq!(this_month.1, "2027-01-01");
         assert_eq!(
             (&*last_month.1, &*last_month.2),

@@ -11,6 +11,6 @@ pub mod query;
 
 pub(crate) use body::{JsonBody, NoBody, OptionalJsonBody};
 pub(crate) use paths::{
-    BatchPath, FilePath, PoolPath, ServerGroupPath, SessionPath, StatementPath,
+    BatchPath, FilePath, PoolPath, ServerGroupPath, SessionPath, StatementPath, TextPath, UserPath,
 };
 pub(crate) use query::Query;

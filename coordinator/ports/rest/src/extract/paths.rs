@@ -4,7 +4,9 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, Path};
 use http::request::Parts;
-use libra_proto::types::{BatchId, FileName, InvalidId, JobId, ServerGroupName, SessionId};
+use libra_proto::types::{
+    BatchId, FileName, InvalidId, JobId, ServerGroupName, SessionId, UserName,
+};
 use libra_service::{FieldError, PoolName};
 use serde::de::DeserializeOwned;
 
@@ -37,6 +39,22 @@ pub(crate) struct BatchPath(pub(crate) BatchId);
 #[derive(Debug, Clone)]
 pub(crate) struct FilePath(pub(crate) FileName);
 
+/// The name of a user in a path with `{user}`.
+#[derive(Debug, Clone)]
+pub(crate) struct UserPath(pub(crate) UserName);
+
+/// Parts of a path that the service checks.
+#[derive(Debug, Clone)]
+pub(crate) struct TextPath<T>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for TextPath<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        raw(parts, state).await.map(Self)
+    }
+}
+
 async fn raw<T: DeserializeOwned + Send, S: Send + Sync>(
     parts: &mut Parts,
     state: &S,
@@ -68,7 +86,8 @@ macro_rules! paths_with_one_id {
 }
 
 paths_with_one_id!(
-    SessionPath: "sessionId", PoolPath: "name", ServerGroupPath: "name", BatchPath: "batchId", FilePath: "name"
+    SessionPath: "sessionId", PoolPath: "name", ServerGroupPath: "name", BatchPath: "batchId", FilePath: "name",
+    UserPath: "user"
 );
 
 impl<S: Send + Sync> FromRequestParts<S> for StatementPath {

@@ -15,7 +15,7 @@ use hyper::body::{Body as _, Frame, SizeHint};
 use libra_front::Access;
 use libra_front::tls::Peer;
 use libra_proto::types::{BatchId, JobId};
-use libra_service::{Credentials, ErrorCode, ServiceError, bearer_token};
+use libra_service::{Credentials, ServiceError, bearer_token};
 
 use crate::problem::Problem;
 use crate::{Api, browser};
@@ -31,6 +31,8 @@ pub(crate) struct RequestCredentials {
     /// The header `Authorization`. If the request has none, the token in the cookie takes its place.
     authorization: Option<HeaderValue>,
     pub peer: Peer,
+    /// See [`Credentials::resource`].
+    pub resource: Option<String>,
     /// Set if a page of another web site may have sent the request. Cookie and certificate are then not accepted.
     foreign_page: Option<Problem>,
 }
@@ -44,7 +46,7 @@ impl<S: Sync> FromRequestParts<S> for RequestCredentials {
 }
 
 impl RequestCredentials {
-    fn of(parts: &Parts) -> Self {
+    pub(crate) fn of(parts: &Parts) -> Self {
         let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_default();
         let header = parts.headers.get(header::AUTHORIZATION);
         let cookie = browser::cookie(&parts.headers, browser::TOKEN, peer.has_tls);
@@ -62,6 +64,7 @@ impl RequestCredentials {
             operation: format!("{} {}", parts.method, parts.uri.path()),
             authorization: header.cloned().or(cookie),
             peer,
+            resource: None,
             foreign_page: is_checked
                 .then(|| browser::check_origin(parts).err())
                 .flatten(),
@@ -90,6 +93,7 @@ impl RequestCredentials {
         let credentials = Credentials {
             authorization,
             certificate: certificate.flatten(),
+            resource: self.resource.as_deref(),
         };
         api.front().access(operation, &self.peer, credentials).await
     }
@@ -175,14 +179,13 @@ async fn run_while_valid(
     // credential had expired before the request arrived, the service finds only such work.
     let has_grace = access.has_expired() || work.is_none_or(|work| work.is_of(access));
     let response = match access.run_while_valid(has_grace, response).await {
-        // Revoking a token cancels its statements. The client must get this reason, not just a cancelled statement.
-        Ok(_) if work.is_some() && access.is_revoked() => {
-            let error = ServiceError::new(ErrorCode::Unauthenticated, "the token was revoked");
-            return Problem::from(error).into_response();
-        }
         Ok(response) => response,
         Err(error) => return Problem::from(error).into_response(),
     };
+    // A revocation cancels statements. The client must get this reason, not just a cancelled statement.
+    if let Some(error) = work.and_then(|_| access.revocation()) {
+        return Problem::from(error).into_response();
+    }
     let length = response.body().size_hint().exact();
     if length.is_some_and(|bytes| bytes <= MAX_SHORT_BODY_BYTES) {
         return response;

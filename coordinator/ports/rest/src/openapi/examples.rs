@@ -56,9 +56,15 @@ fn refusal(path: &str, method: &str, status: &str) -> Option<Value> {
         "404" if path.contains("{sessionId}") => ServiceError::unknown_session("user-alice"),
         "404" if path.contains("/pools/") => ServiceError::unknown_pool("nightly"),
         "404" if path.contains("/server-groups/") => refused(ErrorCode::ServerGroupNotFound),
+        "404" if path.contains("/users/") => refused(ErrorCode::UserNotFound),
+        "404" if path.ends_with("{group}") => refused(ErrorCode::GroupNotFound),
         "404" => refused(ErrorCode::NotFound),
         "409" if path.contains("/server-groups/") => refused(match method {
             "DELETE" => ErrorCode::ServerGroupInUse,
+            _ => ErrorCode::FeatureLevel,
+        }),
+        "409" if path.contains("/users") || path.contains("/groups") => refused(match method {
+            "DELETE" => ErrorCode::ExternalGroup,
             _ => ErrorCode::FeatureLevel,
         }),
         "409" if path.ends_with("/result") => refused(ErrorCode::StatementNotFinished),
@@ -78,6 +84,8 @@ fn refusal(path: &str, method: &str, status: &str) -> Option<Value> {
     let path = path
         .replace("{jobId}", "job-17")
         .replace("{batchId}", "batch-1")
+        .replace("{user}", "ann")
+        .replace("{group}", "analysts")
         .replace("{name}", "nightly");
     serde_json::to_value(Problem::from(error).body(&path, Some(id))).ok()
 }

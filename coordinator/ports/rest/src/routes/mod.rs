@@ -6,6 +6,7 @@
 pub(crate) mod batches;
 pub(crate) mod cluster;
 pub(crate) mod events;
+pub(crate) mod groups;
 pub(crate) mod me;
 pub(crate) mod pools;
 pub(crate) mod present;
@@ -17,6 +18,7 @@ pub(crate) mod sessions;
 pub(crate) mod settings;
 pub(crate) mod statements;
 pub(crate) mod usage;
+pub(crate) mod users;
 
 use std::time::Duration;
 
@@ -39,6 +41,9 @@ use super::problem::Problem;
 /// Describes the parameter `stale` in the OpenAPI document.
 const STALE: &str = "Answer from this node's own data, which may be out of date";
 
+/// Describes the status 409 of what needs a new feature level.
+const OLD_NODE: &str = "A node still runs an older version of Libra";
+
 /// Maximum duration of a long poll, from the arrival of the request. Common proxies time out after 50 or 60 s, and then
 /// the client gets an error without a job id. Access to the registry can take some seconds more.
 const MAX_LONG_POLL_WAIT: Duration = Duration::from_secs(43);
@@ -58,6 +63,8 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .merge(batches::routes())
         .merge(pools::routes())
         .merge(server_groups::routes())
+        .merge(users::routes())
+        .merge(groups::routes())
         .merge(rights::routes())
         .merge(settings::routes())
         .merge(cluster::routes())
@@ -148,6 +155,12 @@ impl Head {
     /// from the request's arrival.
     pub(crate) fn caller(&self, api: &Api) -> Caller {
         self.caller_from(api, self.arrival)
+    }
+
+    /// As [`Self::caller`], for work that may take as long as a long poll.
+    pub(crate) fn patient_caller(&self, api: &Api) -> Caller {
+        self.caller(api)
+            .with_deadline(self.arrival + MAX_LONG_POLL_WAIT)
     }
 
     /// As [`Self::caller`], but the wait for the leader starts at `arrival`.

@@ -4,10 +4,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode};
-use libra_api::{Grant, GrantList, Granted, RightRequest};
+use libra_api::{Grant, GrantList, Granted, RightRequest, RightsOfUser};
 use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
-use libra_service::{GrantFilter, GrantOutcome, parse_grant};
+use libra_service::{ALL, GrantFilter, GrantOutcome, RightsQuestion, parse_grants};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -19,7 +19,9 @@ use crate::problem::Problem;
 const MAX_WARNING_CHARS: usize = 1_000;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(list, grant, revoke))
+    OpenApiRouter::new()
+        .routes(routes!(list, grant, revoke))
+        .routes(routes!(reasons))
 }
 
 /// Lists the granted rights. Users see their own, and those on objects for which they have the right `OWN`.
@@ -60,6 +62,36 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     Ok(mark_if_stale(&api, stale, response))
 }
 
+/// Says what a user may do, and why. `SHOW GRANTS FOR USER` gives the same reasons.
+#[utoipa::path(get, path = "/api/v1/rights/reasons", operation_id = "explainRights", tag = "rights",
+    params(
+        ("user" = Option<String>, Query, example = "bob", description =
+            "Default: the caller. Admins and viewers may ask about all users, and owners for their object"),
+        ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
+            "Only rights on this object. Without it, Spark searches all catalogs for what the user owns"),
+        ("right" = Option<String>, Query, example = "SELECT", description =
+            "Only what gives this right on the object. Then the answer has `allowed`"),
+    ),
+    responses((status = 200, description = "The reasons", body = RightsOfUser)))]
+pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
+    let names = ["user", "object", "right"];
+    let mut query = head.query(&names);
+    let [user, object, right] = names.map(|name| {
+        query
+            .parsed::<String>(name, "a text")
+            .filter(|it| !it.is_empty())
+    });
+    query.finish()?;
+    let caller = head.caller(&api);
+    let question = RightsQuestion {
+        user: user.as_deref().unwrap_or(caller.user().as_str()),
+        right: right.as_deref(),
+        object: object.as_deref(),
+        skips_search: false,
+    };
+    Ok(Json(api.service().rights_of_user(&caller, question).await?).into_response())
+}
+
 /// Grants a right. Statements that are submitted after the answer have it.
 #[utoipa::path(post, path = "/api/v1/rights", operation_id = "grantRight", tag = "rights",
     request_body = RightRequest,
@@ -72,8 +104,13 @@ pub(crate) async fn grant(
     head.query(&[]).finish()?;
     let mut outcome = change(&api, &head, body.value, GrantChange::Grant).await?;
     let grant = outcome.grants.pop().unwrap_or_default();
+    let right = if outcome.grants.is_empty() {
+        grant.right().label()
+    } else {
+        ALL
+    };
     let granted = Granted {
-        right: grant.right().label().to_owned(),
+        right: right.to_owned(),
         object: grant.full_name(),
         to: grant.principal(),
         warnings: outcome.warnings,
@@ -128,8 +165,8 @@ async fn change(
     request: RightRequest,
     change: GrantChange,
 ) -> Result<GrantOutcome, Problem> {
-    let grant = parse_grant(&request.right, &request.object, &request.to, Naming::Full)?;
+    let grants = parse_grants(&request.right, &request.object, &request.to, Naming::Full)?;
     let caller = head.caller(api);
-    let changing = api.service().change_rights(&caller, vec![grant], change);
+    let changing = api.service().change_rights(&caller, grants, change);
     Ok(changing.await?)
 }

@@ -9,12 +9,10 @@ use libra_service::OtherSettings;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::{Head, mark_if_stale};
+use super::{Head, OLD_NODE, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, ServerGroupPath};
 use crate::problem::Problem;
-
-const OLD_NODE: &str = "A node still runs an older version of Libra";
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()

@@ -264,6 +264,7 @@ mod tests {
             ..SessionRecord::default()
         };
         let snapshot = SessionSnapshot {
+            client: "REST",
             record,
             state: SessionState::Idle,
             owner_http: String::new(),

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use csv::{Terminator, WriterBuilder};
 use http::header;
 use libra_api::{UsageList, UsageSum};
-use libra_service::{ServiceError, StatementFilter};
+use libra_service::{Grouping, ServiceError, StatementFilter};
 use libra_storage::history::{NamedUsage, UsageBy};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -23,10 +23,11 @@ use crate::problem::Problem;
 /// The query parameters that select the usage.
 pub(crate) const PARAMETERS: [&str; 3] = ["by", "since", "until"];
 /// The values of the parameter `by`.
-pub(crate) const BY: [(&str, UsageBy); 3] = [
-    ("user", UsageBy::User),
-    ("pool", UsageBy::Pool),
-    ("tag", UsageBy::Tag),
+pub(crate) const BY: [(&str, Grouping); 4] = [
+    ("user", Grouping::Stored(UsageBy::User)),
+    ("group", Grouping::UserGroup),
+    ("pool", Grouping::Stored(UsageBy::Pool)),
+    ("tag", Grouping::Stored(UsageBy::Tag)),
 ];
 /// The header line of the CSV. The names are those of the JSON fields.
 const CSV_HEADER: [&str; 14] = [
@@ -57,7 +58,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[utoipa::path(get, path = "/api/v1/usage", operation_id = "getUsage", tag = "statements",
     params(
         ("by" = Option<String>, Query, description =
-            "One entry for each `user` (default), `pool` or `tag`. A statement counts for each of its tags"),
+            "One entry for each `user` (default), `group`, `pool` or `tag`. A statement counts for each of its tags, and \
+             for each group that its user is in now"),
         ("since" = Option<String>, Query, description = "The first day, such as 2026-12-01"),
         ("until" = Option<String>, Query, description =
             "The day after the last one. With a time of day, this day still counts"),
@@ -94,8 +96,10 @@ pub(crate) async fn in_format(api: &Api, head: &Head, format: &str) -> Result<Re
 }
 
 /// Reads [`PARAMETERS`]. The period is in milliseconds since the Unix epoch.
-pub(crate) fn selection(query: &mut Query) -> (UsageBy, Range<u64>) {
-    let by = query.choice("by", &BY).unwrap_or(UsageBy::User);
+pub(crate) fn selection(query: &mut Query) -> (Grouping, Range<u64>) {
+    let by = query
+        .choice("by", &BY)
+        .unwrap_or(Grouping::Stored(UsageBy::User));
     let StatementFilter {
         since_ms, until_ms, ..
     } = query.statement_filter();

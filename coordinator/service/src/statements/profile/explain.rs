@@ -9,6 +9,7 @@ use libra_api::{
 use libra_proto::types::JobId;
 use serde::Deserialize;
 
+use super::details::VisibleWords;
 use super::plan::{Operator, Plan};
 
 /// Minimum delay that gets an explanation, in milliseconds.
@@ -29,8 +30,9 @@ pub(super) struct Report {
     core_wait_ms: u64,
 }
 
-/// Explains where a statement spends its time. `time_ms` is how long the statement has run.
-pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
+/// Explains where a statement spends its time. `time_ms` is how long the statement has run. `text` is the
+/// statement without its secrets.
+pub(super) fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile {
     let Report {
         mut plans,
         mut stages,
@@ -46,6 +48,7 @@ pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
     }
     let mut steps = Vec::new();
     for plan in plans.into_iter().map(Plan::new) {
+        let visible = VisibleWords::new(text, plan.operators());
         for (depth, operators) in plan.steps() {
             let ids: BTreeSet<u64> = operators.iter().flat_map(|it| it.stages.clone()).collect();
             let step = Step {
@@ -57,7 +60,7 @@ pub(super) fn explain(job: JobId, time_ms: u64, report: Report) -> Profile {
                     .collect(),
                 total_ms: time_ms,
             };
-            steps.push(step.shown(depth));
+            steps.push(step.shown(depth, &visible));
         }
     }
     steps.extend(outside_plan(&steps, &stages));
@@ -85,6 +88,7 @@ fn outside_plan(steps: &[PlanStep], stages: &[SparkStage]) -> Option<PlanStep> {
     let time_ms: u64 = others.clone().map(|stage| stage.time_ms).sum();
     let operator = PlanOperator {
         what: "preparing the query, such as listing files".to_owned(),
+        detail: None,
         name: None,
         rows: None,
     };
@@ -171,10 +175,11 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    fn shown(&self, depth: u32) -> PlanStep {
+    fn shown(&self, depth: u32, visible: &VisibleWords) -> PlanStep {
         let shown = |operator: &&Operator| {
             Some(PlanOperator {
                 what: self.plan.what(operator)?,
+                detail: visible.detail(operator),
                 name: Some(operator.name.clone()),
                 rows: operator.rows,
             })
@@ -183,6 +188,7 @@ impl Step<'_> {
         if operators.is_empty() {
             operators.push(PlanOperator {
                 what: "passing rows on".to_owned(),
+                detail: None,
                 name: self.operators.first().map(|it| it.name.clone()),
                 rows: None,
             });
@@ -390,7 +396,7 @@ mod tests {
 
     fn profile(time_ms: u64, plan: &Value, stages: &[Value]) -> Profile {
         let report = json!({"plans": [[], plan], "stages": stages});
-        explain(JOB, time_ms, serde_json::from_value(report).unwrap())
+        explain(JOB, "", time_ms, serde_json::from_value(report).unwrap())
     }
 
     /// The plug-in's tests read the same file.

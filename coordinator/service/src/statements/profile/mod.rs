@@ -3,6 +3,7 @@
 //! Libra's plug-in in Spark knows the plans. Spark forgets old ones, and all of them when it restarts. So each node
 //! keeps the profiles of long statements in its history.
 
+mod details;
 mod explain;
 mod plan;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 use libra_actors::spark::{Client, ClientOptions};
 use libra_api::Profile;
 use libra_proto::registry::StatementRecord;
+use libra_proto::secrets;
 use libra_proto::types::{JobId, SessionId};
 use libra_storage::history::{profile_of, run_time_ms};
 
@@ -95,7 +97,9 @@ impl Service {
             return Err(unknown(forgotten));
         }
         let time_ms = run_time_ms(statement, self.now_ms());
-        Ok(explain(job, time_ms, report))
+        let shown = secrets::redact_statement(statement);
+        let text = format!("{} {}", shown.code, shown.parameters);
+        Ok(explain(job, &text, time_ms, report))
     }
 
     async fn keep_profile(

@@ -12,7 +12,7 @@ pub(super) struct Operator {
     pub(super) name: String,
     /// Spark's description, which lists columns in square brackets. It is not shown, as it can contain the query's
     /// values.
-    description: String,
+    pub(super) description: String,
     pub(super) rows: Option<u64>,
     /// The stages that have computed the operator.
     pub(super) stages: Vec<u64>,
@@ -92,6 +92,12 @@ impl Operator {
     pub(super) fn reads(&self) -> bool {
         let kind = self.name.split(' ').next();
         kind.is_some_and(|kind| kind.ends_with("Scan"))
+    }
+
+    /// The list of the columns that a scan reads.
+    pub(super) fn columns_read(&self) -> Option<&str> {
+        let first = lists(&self.description).first().copied();
+        first.filter(|_| self.reads())
     }
 
     pub(super) fn joins(&self) -> bool {
@@ -187,6 +193,10 @@ impl Plan {
             )
         });
         Self(operators.collect())
+    }
+
+    pub(super) fn operators(&self) -> impl Iterator<Item = &Operator> {
+        self.0.values()
     }
 
     /// Divides the plan into steps: groups of operators that Spark computes together. Returns each step's indentation

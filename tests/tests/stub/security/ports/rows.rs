@@ -21,6 +21,8 @@ pub(super) const RUN: Right = "????-+++?";
 /// Reads the state of the cluster.
 const OBSERVE: Right = "????+--+?";
 const ADMINISTER: Right = "????---+?";
+/// Reads who Alice is.
+const SEE_ALICE: Right = "????+-++?";
 /// Reads an object of Alice. Other users write her session as `alice@alice`, because they may have a session
 /// `alice` too.
 const SEE: Right = "????+0++?";
@@ -91,6 +93,12 @@ fn rest(job: &str) -> Vec<Row> {
         // Only nodes that launch Spark applications have this file.
         ("GET /spark/libra-spark-pools.jar", "", "", "000000000"),
 
+        // Refusals of a tool are answers: `coordinator/tests/rest/mcp.rs` has them.
+        ("POST /mcp", "", r#"{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}"#, KNOWN),
+        ("GET /mcp", "", "", "??+?++++?"),
+        // Only nodes with an issuer have this document.
+        ("GET /.well-known/oauth-protected-resource/mcp", "", "", "000000000"),
+
         ("GET /api/v1/me", "", "", KNOWN),
         ("GET /api/v1/cluster", "", "", KNOWN),
         ("GET /api/v1/pools", "", "", KNOWN),
@@ -102,7 +110,17 @@ fn rest(job: &str) -> Vec<Row> {
         ("PUT /api/v1/server-groups/{name}", "/api/v1/server-groups/bi", "{}", ADMINISTER),
         ("POST /api/v1/server-groups/{name}/replace", "/api/v1/server-groups/default/replace", "", ADMINISTER),
         ("DELETE /api/v1/server-groups/{name}", "/api/v1/server-groups/default", "", ADMINISTER),
+        ("GET /api/v1/users", "", "", OBSERVE),
+        ("GET /api/v1/users/{user}", "/api/v1/users/alice", "", SEE_ALICE),
+        ("POST /api/v1/users/{user}/disable", "/api/v1/users/x/disable?force=true", "", ADMINISTER),
+        ("POST /api/v1/users/{user}/enable", "/api/v1/users/x/enable", "", ADMINISTER),
+        ("POST /api/v1/users/{user}/hand-over", "/api/v1/users/x/hand-over", r#"{"to": "bob"}"#, ADMINISTER),
+        ("PUT /api/v1/groups/{group}/members/{user}", "/api/v1/groups/g/members/alice", "", ADMINISTER),
+        ("GET /api/v1/groups", "", "", OBSERVE),
+        ("GET /api/v1/groups/{group}", "/api/v1/groups/g", "", OBSERVE),
+        ("DELETE /api/v1/groups/{group}/members/{user}", "/api/v1/groups/g/members/alice", "", ADMINISTER),
         ("GET /api/v1/rights", "", "", KNOWN),
+        ("GET /api/v1/rights/reasons", "/api/v1/rights/reasons?user=x", "", OBSERVE),
         ("POST /api/v1/rights", "", rights, ADMINISTER),
         ("DELETE /api/v1/rights", "", rights, ADMINISTER),
         ("GET /api/v1/settings", "", "", OBSERVE),
@@ -172,6 +190,16 @@ fn console(job: &str) -> Vec<Row> {
         ("GET /spark", "", "", OBSERVE),
         ("GET /settings", "", "", OBSERVE),
         ("POST /settings", "", "session.max-sessions=98", ADMINISTER),
+        ("GET /rights", "", "", KNOWN),
+        ("POST /rights", "", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("POST /rights/revoke", "", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("GET /rights/reasons", "/rights/reasons?user=x", "", OBSERVE),
+        ("GET /table", "/table?name=a.b", "", KNOWN),
+        ("GET /users", "", "", OBSERVE),
+        ("GET /users/{user}", "/users/alice", "", SEE_ALICE),
+        ("POST /users/{user}", "/users/alice", "change=join&group=g", ADMINISTER),
+        ("GET /groups", "", "", OBSERVE),
+        ("POST /groups", "", "group=g&users=alice&leaves=true", ADMINISTER),
         ("GET /tokens", "", "", ADMINISTER),
         ("POST /tokens", "", "user=dora&groups=&role=&days=1", ADMINISTER),
         ("POST /tokens/{id}/revoke", "/tokens/0123456789ab/revoke", "", "????---0?"),
@@ -267,6 +295,13 @@ fn admin(job: &str) -> Vec<Row> {
         ("ListTokens", ADMINISTER, empty()),
         ("CreateToken", ADMINISTER, empty()),
         ("RevokeToken", "????---0?", RevokeTokenRequest { id: none() }.encode_to_vec()),
+        ("ListUsers", OBSERVE, empty()),
+        ("GetUser", SEE_ALICE, GetUserRequest { name: "alice".to_owned() }.encode_to_vec()),
+        ("DisableUser", ADMINISTER, empty()),
+        ("EnableUser", "????---0?", empty()),
+        ("HandOver", ADMINISTER, empty()),
+        ("ListGroups", OBSERVE, empty()),
+        ("ChangeGroup", ADMINISTER, empty()),
         ("ListGrants", OBSERVE, empty()),
         ("ChangeGrants", ADMINISTER, empty()),
         ("ListSettings", OBSERVE, empty()),

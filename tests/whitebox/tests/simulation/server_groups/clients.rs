@@ -188,7 +188,9 @@ impl<'a> Client<'a> {
             .borrow()
             .iter()
             .any(|it| it.starts_with(self.pool))
-            && error.message.contains("its driver has died");
+            && ["its driver has died", "it was killed"]
+                .iter()
+                .any(|it| error.message.contains(it));
         if error.message.contains("have failed to start")
             && (error.message.contains(START_ERROR) || names_kill)
         {

@@ -15,6 +15,7 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.protocol.ApplicationMessages.Report;
 import org.libra.spark.protocol.ApplicationMessages.Response;
+import org.libra.spark.rights.ConnectToken;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -137,8 +138,7 @@ public final class Application {
       }
       SparkSession session = SparkSession.builder().getOrCreate();
       SparkContext context = session.sparkContext();
-      // Spark hides its secret settings from users, so the token is kept only there.
-      context.conf().set("spark.connect.authenticate.token", token);
+      ConnectToken.set(context.conf(), token);
       SparkConnectService.start(context);
       Report ready =
           Report.ready(

@@ -5,6 +5,7 @@ import java.util.UUID;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
+import org.apache.spark.SparkEnv;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
@@ -19,6 +20,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.locks.LockStorage;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
+import org.libra.spark.rights.ConnectToken;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
@@ -105,6 +107,9 @@ final class ConnectInterceptor implements ServerInterceptor {
   ConnectInterceptor() {
     JOB_PROPERTIES.forEach(SQLConf::registerStaticConfigKey);
     TableSettings.registerStaticKeys();
+    if (SparkEnv.get() != null) {
+      ConnectToken.takeFromEnvironment(SparkEnv.get().conf());
+    }
   }
 
   @Override

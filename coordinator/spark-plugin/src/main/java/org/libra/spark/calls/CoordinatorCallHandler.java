@@ -6,6 +6,7 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
+import org.libra.spark.administration.GrantRequest;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
@@ -19,7 +20,8 @@ import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CatalogLookupResult;
-import org.libra.spark.rights.GrantRequest;
+import org.libra.spark.rights.OwnedObjects;
+import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.usage.OperationTracker;
@@ -125,7 +127,9 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.OBJECT_INFO_KEY_PREFIX ->
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
+      case Protocol.OWNED_KEY_PREFIX -> Json.write(OwnedObjects.reportFor(argument));
       case Protocol.CATALOG_ID_KEY -> Json.write(CatalogId.of(context()));
+      case Protocol.CORES_KEY -> Json.write(CoreScheduler.of(context()).coresReport());
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
       case Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX ->
           Json.write(CancellableWrite.markCancelledAndGetStatus(argument));

@@ -10,6 +10,7 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.rights.ConnectToken;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
@@ -54,10 +55,28 @@ final class Promises {
       all.addAll(limits.isEmpty() ? List.of(new PromiseReport(promise, "holds", "", "")) : limits);
     }
     if (Grants.current().mode == Grants.Mode.ON) {
-      all.add(checkKeys(context.conf()));
+      all.addAll(checkRights(context.conf()));
     }
     all.addAll(CoreScheduler.of(context).promiseReports());
     return all;
+  }
+
+  static List<PromiseReport> checkRights(SparkConf conf) {
+    PromiseReport keys = checkKeys(conf);
+    if (!ConnectToken.isExposed(conf)) {
+      return List.of(keys);
+    }
+    PromiseReport token =
+        new PromiseReport(
+            RIGHTS,
+            "limited",
+            "the token of Spark's port is in Spark's settings or environment, which its sessions"
+                + " share",
+            "nothing, if a firewall lets only Libra reach the port; otherwise choose a new token,"
+                + " and give it only in "
+                + ConnectToken.VARIABLE
+                + ", which the plug-in hides");
+    return keys.state().equals("holds") ? List.of(token) : List.of(keys, token);
   }
 
   static PromiseReport checkKeys(SparkConf conf) {

@@ -53,6 +53,12 @@ public final class Errors {
 
   private Errors() {}
 
+  /** Returns the first line of an error's message. Spark puts whole plans into the others. */
+  public static String firstLine(Throwable error) {
+    String message = error.getMessage() == null ? "" : error.getMessage();
+    return message.lines().findFirst().orElse(error.getClass().getSimpleName());
+  }
+
   /** Returns an unchecked exception with the same message and error class. */
   public static RuntimeException asUnchecked(SparkException error) {
     return new Unchecked(error);

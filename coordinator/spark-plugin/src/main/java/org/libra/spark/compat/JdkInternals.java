@@ -14,11 +14,20 @@ public final class JdkInternals {
    * Adds a variable to what {@link System#getenv} returns. Needs {@code --add-opens} for {@code
    * java.base/java.util}.
    */
-  @SuppressWarnings("unchecked")
   public static void setEnvironmentVariable(String name, String value)
       throws ReflectiveOperationException {
+    environment().put(name, value);
+  }
+
+  /** Removes a variable from what {@link System#getenv} returns, and what new processes inherit. */
+  public static void removeEnvironmentVariable(String name) throws ReflectiveOperationException {
+    environment().remove(name);
+  }
+
+  @SuppressWarnings("unchecked")
+  private static Map<String, String> environment() throws ReflectiveOperationException {
     Map<String, String> environment = System.getenv();
-    ((Map<String, String>) field(environment.getClass(), "m").get(environment)).put(name, value);
+    return (Map<String, String>) field(environment.getClass(), "m").get(environment);
   }
 
   /**

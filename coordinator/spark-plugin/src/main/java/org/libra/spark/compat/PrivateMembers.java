@@ -5,8 +5,10 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
+import org.apache.spark.internal.config.ConfigReader;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
@@ -24,6 +26,13 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class PrivateMembers {
   private PrivateMembers() {}
+
+  /** Returns what resolves references in the values of these settings. A copy has its own. */
+  public static ConfigReader reader(SparkConf conf) throws ReflectiveOperationException {
+    Method reader = SparkConf.class.getDeclaredMethod("reader");
+    reader.setAccessible(true);
+    return (ConfigReader) reader.invoke(conf);
+  }
 
   /** Returns the entries of Spark's cache. */
   @SuppressWarnings("unchecked")

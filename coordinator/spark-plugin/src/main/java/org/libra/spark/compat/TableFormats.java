@@ -1,5 +1,6 @@
 package org.libra.spark.compat;
 
+import java.lang.reflect.Array;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
@@ -149,6 +150,27 @@ public final class TableFormats {
       return callGetterChain(found, "properties");
     } catch (ReflectiveOperationException dropped) {
       return Map.of();
+    }
+  }
+
+  /** Sets a property of a view. Not all versions of Spark have a method for that. */
+  public static void setViewProperty(
+      CatalogPlugin catalog, Identifier view, String key, String value) {
+    try {
+      Class<?> type = Class.forName(Identifier.class.getPackageName() + ".ViewChange");
+      Object changes = Array.newInstance(type, 1);
+      Array.set(
+          changes,
+          0,
+          type.getMethod("setProperty", String.class, String.class).invoke(null, key, value));
+      catalog
+          .getClass()
+          .getMethod("alterView", Identifier.class, changes.getClass())
+          .invoke(catalog, view, changes);
+    } catch (InvocationTargetException failed) {
+      throw TableFormats.<RuntimeException>rethrow(failed.getCause());
+    } catch (ReflectiveOperationException error) {
+      throw unknownVersion(catalog, error);
     }
   }
 

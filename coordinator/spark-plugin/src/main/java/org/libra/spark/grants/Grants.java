@@ -3,6 +3,7 @@ package org.libra.spark.grants;
 import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -38,6 +39,8 @@ public final class Grants {
   /** The known users by name, each with the groups and the role from their last login. */
   private final Map<String, Caller> users = new HashMap<>();
 
+  private final Set<String> disabledUsers = new HashSet<>();
+
   private Grants(PoolsAndRightsUpdate.Rights state) {
     mode = Mode.valueOf(state.mode());
     for (GrantMessages.Grant message : state.grants()) {
@@ -52,6 +55,9 @@ public final class Grants {
     for (PoolsAndRightsUpdate.User user : state.users()) {
       CallerInfo info = new CallerInfo(user.groups(), user.isAdmin(), false, false);
       users.put(user.name(), Caller.of(user.name(), info));
+      if (user.isDisabled()) {
+        disabledUsers.add(user.name());
+      }
     }
   }
 
@@ -100,6 +106,15 @@ public final class Grants {
       }
     }
     return false;
+  }
+
+  /** Returns whether Libra knows other users, but not this one. Without logins it knows none. */
+  public boolean isUnknownUser(String name) {
+    return !users.isEmpty() && !users.containsKey(name);
+  }
+
+  public boolean isDisabled(String user) {
+    return disabledUsers.contains(user);
   }
 
   /**

@@ -4,6 +4,11 @@ import org.libra.spark.protocol.GrantMessages;
 
 /** A right that a plan needs. */
 public record RequiredRight(Caller caller, Right right, Securable object) {
+  /** Returns the same right, as if its object had this owner. */
+  public RequiredRight withOwner(String owner) {
+    return new RequiredRight(caller, right, new Securable(object.kind(), object.name(), owner));
+  }
+
   /** Describes the denied action. The text completes a sentence such as "bob may not …". */
   public String describeDeniedAction() {
     String name = object.fullName();

@@ -19,7 +19,7 @@ import org.libra.spark.protocol.GrantMessages;
  *
  * @param name the parts of the name in lower case, starting with the catalog. A path has only its
  *     URL, and {@code CODE} has no parts
- * @param owner the user who created the object; empty if that is not known
+ * @param owner the user who owns the object; empty if that is not known
  */
 public record Securable(Kind kind, List<String> name, String owner) {
   public enum Kind {
@@ -133,7 +133,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   /** Puts backquotes around a name if SQL needs them. */
-  static String quoted(String part) {
+  public static String quoted(String part) {
     boolean isPlain = !part.isEmpty();
     for (char letter : part.toCharArray()) {
       isPlain &=

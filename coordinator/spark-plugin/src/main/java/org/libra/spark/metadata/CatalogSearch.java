@@ -6,7 +6,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.commons.io.FilenameUtils;
 import org.apache.commons.io.IOCase;
@@ -24,6 +23,7 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -38,7 +38,6 @@ final class CatalogSearch {
   static final String SESSION_CATALOG = "spark_catalog";
 
   private static final Logger LOG = LoggerFactory.getLogger(CatalogSearch.class);
-  private static final Pattern CATALOG_SETTING = Pattern.compile("spark[.]sql[.]catalog[.]([^.]+)");
 
   /** An escaped character, or a wildcard. impyla sends {@code .*} in place of {@code %}. */
   private static final Pattern SPECIAL = Pattern.compile("\\\\(.)|[.][*]|[%_]");
@@ -82,15 +81,8 @@ final class CatalogSearch {
     return FilenameUtils.wildcardMatch(name, wildcards, IOCase.INSENSITIVE);
   }
 
-  /** SHOW CATALOGS would list only those that the session has used. */
   Set<String> catalogs() {
-    Set<String> names = new TreeSet<>(Set.of(SESSION_CATALOG));
-    for (String key : CollectionConverters.asJava(session.conf().getAll()).keySet()) {
-      Matcher setting = CATALOG_SETTING.matcher(key);
-      if (setting.matches()) {
-        names.add(setting.group(1));
-      }
-    }
+    Set<String> names = Catalogs.names(session);
     String wanted = listing.catalog();
     // Spark's Thrift Server has no catalogs, so ODBC drivers invent the name SPARK.
     if (wanted != null && !names.contains(wanted) && wanted.matches("|(?i)spark")) {

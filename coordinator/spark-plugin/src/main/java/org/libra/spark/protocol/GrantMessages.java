@@ -22,6 +22,7 @@ public final class GrantMessages {
    *
    * @param user the user who runs the statement
    * @param granteesMarkedAsUser the grantees preceded by the keyword {@code USER}
+   * @param all whether the statement says {@code ALL} in place of the rights
    */
   public record Request(
       String id,
@@ -29,6 +30,7 @@ public final class GrantMessages {
       boolean revoke,
       List<Grant> grants,
       @JsonProperty("users") List<String> granteesMarkedAsUser,
+      boolean all,
       ObjectInfo object) {}
 
   /**
@@ -48,7 +50,15 @@ public final class GrantMessages {
    * What the catalog knows about a table, a schema or a catalog.
    *
    * @param exists false only if the catalog says that there is no such object
-   * @param owners one {@code OWN} grant for the object's creator, and one for its schema's creator
+   * @param owners one {@code OWN} grant for the object's owner, and one for its schema's owner
    */
   public record ObjectInfo(boolean exists, List<Grant> owners) {}
+
+  /**
+   * The schemas, tables and views of one owner.
+   *
+   * @param objects each object as an {@code OWN} grant
+   * @param problems what could not be searched, as sentences
+   */
+  public record Owned(List<Grant> objects, List<String> problems) {}
 }

@@ -37,5 +37,6 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
   }
 
   /** A user, with the groups and role that they had at their last login. */
-  public record User(String name, List<String> groups, boolean isAdmin) {}
+  public record User(
+      String name, List<String> groups, boolean isAdmin, @MayBeAbsent boolean isDisabled) {}
 }

@@ -20,7 +20,9 @@ public final class Protocol {
           "stopped-write",
           "reserves",
           "reuse",
-          "catalog-id");
+          "catalog-id",
+          "cores",
+          "owners");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or
@@ -150,6 +152,12 @@ public final class Protocol {
 
   /** Reading this key returns a text that is equal for servers with the same tables. */
   public static final String CATALOG_ID_KEY = "libra.catalog-id";
+
+  /** Reading this key returns a {@link CoresReport}. */
+  public static final String CORES_KEY = "libra.cores";
+
+  /** A user's name follows this prefix. Reading the key returns {@link GrantMessages.Owned}. */
+  public static final String OWNED_KEY_PREFIX = "libra.owned/";
 
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";

@@ -23,12 +23,12 @@ import scala.Option;
  * the grants, so it must ask Spark.
  *
  * @param exists false only if the catalog says that there is no such object
- * @param owners the creators of the object and of its schema. Each is given as an {@code OWN} grant
+ * @param owners the owners of the object and of its schema. Each is given as an {@code OWN} grant
  */
 public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   private static final String SPARK_CATALOG = "spark_catalog";
 
-  static CatalogLookupResult lookUp(Securable object, SparkSession session) {
+  public static CatalogLookupResult lookUp(Securable object, SparkSession session) {
     if (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE) {
       return new CatalogLookupResult(true, List.of());
     }
@@ -47,8 +47,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     boolean exists = true;
     try {
       if (isTable) {
-        Identifier table = Identifier.of(namespace, name.get(name.size() - 1));
-        addOwner(ownerOfTable(catalog, spelled(catalog, table), session), object, owners);
+        addOwner(ownerOfTable(catalog, spelled(catalog, object), session), object, owners);
       } else if (namespace.length > 0 && catalog instanceof SupportsNamespaces schemas) {
         exists = schemas.namespaceExists(namespace);
       }
@@ -70,7 +69,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     return session.withActive(() -> lookUp(Securable.of(grant), session)).toMessage();
   }
 
-  /** Returns the creator of a table or view; null or empty if the catalog does not record one. */
+  /** Returns the owner of a table or view; null or empty if the catalog does not record one. */
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
@@ -80,10 +79,12 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     if (catalog instanceof ViewCatalog views && views.viewExists(table)) {
       return TableObjects.ownerOfView(views, table);
     }
+    // Another session may have changed the owner of a table that this catalog has cached.
+    ((TableCatalog) catalog).invalidateTable(table);
     return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
   }
 
-  /** Returns the user who has created a table or view in Spark's own catalog. */
+  /** Returns the owner of a table or view in Spark's own catalog. */
   static String ownerOfTable(TableIdentifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     return TableObjects.owner(session.sessionState().catalog().getTableMetadata(table));
@@ -93,8 +94,11 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
    * Returns a table's name as its catalog spells it. Grants use lower case, but some catalogs are
    * case-sensitive.
    */
-  private static Identifier spelled(CatalogPlugin catalog, Identifier table)
+  static Identifier spelled(CatalogPlugin catalog, Securable object)
       throws NoSuchNamespaceException {
+    List<String> name = object.name();
+    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
+    Identifier table = Identifier.of(namespace, name.get(name.size() - 1));
     if (catalog.name().equals(SPARK_CATALOG)
         || !(catalog instanceof TableCatalog tables)
         || tables.tableExists(table)) {
@@ -112,7 +116,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     }
   }
 
-  GrantMessages.ObjectInfo toMessage() {
+  public GrantMessages.ObjectInfo toMessage() {
     return new GrantMessages.ObjectInfo(
         exists, owners.stream().map(Grants.Grant::toMessage).toList());
   }

@@ -1,14 +1,12 @@
 package org.libra.spark.rights;
 
 import java.util.concurrent.Callable;
-import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.PersistedView$;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReplaceTable;
 import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
@@ -23,7 +21,6 @@ import org.apache.spark.sql.execution.command.AlterViewSchemaBindingCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
-import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
@@ -112,7 +109,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     ExternalCommandRunner runner =
         (name, options) -> {
           // Change the owner first, so that the new query never runs with the old owner's rights.
-          setOwner(view, caller);
+          CatalogEntry.setOwnerInMetastore(view, caller, session);
           boolean isAltered = false;
           try {
             Dataset$.MODULE$.ofRows(session, alter);
@@ -120,20 +117,11 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
             return new String[0];
           } finally {
             if (!isAltered) {
-              setOwner(view, owner);
+              CatalogEntry.setOwnerInMetastore(view, owner, session);
             }
           }
         };
     return new ExternalCommandExecutor(runner, alter.nodeName(), Map$.MODULE$.empty());
-  }
-
-  private void setOwner(TableIdentifier view, String owner) {
-    SessionCatalog catalog = session.sessionState().catalog();
-    try {
-      catalog.alterTable(CaseClass.copy(catalog.getTableRawMetadata(view), "owner", owner));
-    } catch (AnalysisException dropped) {
-      throw Errors.throwUnchecked(dropped);
-    }
   }
 
   /** Returns the owner of the table or view that a command replaces; null if there is none. */

@@ -9,11 +9,11 @@ import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Qualifies partial names with the session's current catalog and schema, as Spark does. */
-final class ObjectNames {
+public final class ObjectNames {
   private final SparkSession session;
   private final CatalogManager catalogs;
 
-  ObjectNames(SparkSession session) {
+  public ObjectNames(SparkSession session) {
     this.session = session;
     this.catalogs = session.sessionState().catalogManager();
   }
@@ -22,12 +22,12 @@ final class ObjectNames {
     return Securable.catalogObject(Securable.Kind.CATALOG, inCatalog(name).subList(0, 1), null);
   }
 
-  Securable schema(List<String> name) {
+  public Securable schema(List<String> name) {
     boolean isInOther = name.size() > 1 && catalogs.isCatalogRegistered(name.get(0));
     return Securable.catalogObject(Securable.Kind.SCHEMA, isInOther ? name : inCurrent(name), null);
   }
 
-  Securable table(List<String> name) {
+  public Securable table(List<String> name) {
     return Securable.catalogObject(Securable.Kind.TABLE, fullName(name), null);
   }
 

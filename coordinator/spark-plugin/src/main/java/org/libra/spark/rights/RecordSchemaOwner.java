@@ -20,7 +20,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * that runs Spark.
  */
 public final class RecordSchemaOwner extends Rule<LogicalPlan> {
-  private static final String OWNER = "libra.owner";
+  static final String OWNER = "libra.owner";
 
   private final SparkSession session;
 
@@ -50,7 +50,7 @@ public final class RecordSchemaOwner extends Rule<LogicalPlan> {
     return new ObjectNames(session).schema(parts).name().get(0).equals("spark_catalog");
   }
 
-  /** Returns the user who has created a schema; null if that is not known. */
+  /** Returns the owner of a schema; null if that is not known. */
   static String ownerOf(Securable schema, SparkSession session) {
     List<String> name = schema.name();
     try {

@@ -50,6 +50,7 @@ import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
@@ -171,10 +172,33 @@ public final class RequiredRights {
   }
 
   /** Returns the required rights that the user lacks. */
-  List<RequiredRight> missing() {
-    List<RequiredRight> missing = new ArrayList<>(needs);
-    missing.removeIf(need -> grants.allows(need) || ownsSchema(need));
+  public List<RequiredRight> missing() {
+    List<RequiredRight> missing = new ArrayList<>();
+    // A read-only token is checked in each mode. But unless rights are on, it may read all tables,
+    // also inside the views of others.
+    boolean mayReadAll = Caller.current().hasReadOnlyToken() && grants.mode != Grants.Mode.ON;
+    for (RequiredRight need : needs) {
+      if (mayReadAll && need.right() == Right.SELECT) {
+        continue;
+      }
+      // Ask the catalog only if no grant gives the right.
+      if (!grants.allows(need.withOwner(""))) {
+        missing.add(need.withOwner(PresentOwners.of(need.object(), session)));
+      }
+    }
+    missing.removeIf(this::isAllowed);
     return missing;
+  }
+
+  private boolean isAllowed(RequiredRight need) {
+    return grants.allows(need) || ownsSchema(need);
+  }
+
+  /** Returns the rights that the caller lacks to manage an object, for example to run GRANT. */
+  public static List<RequiredRight> missingToManage(Securable object, SparkSession session) {
+    RequiredRights needs = new RequiredRights(session, Grants.current());
+    needs.addOwnership(object, Caller.current());
+    return needs.missing();
   }
 
   /**
@@ -222,7 +246,7 @@ public final class RequiredRights {
             right -> {
               needs.clear();
               identifier(table, new Demand(right, false), "", Caller.current());
-              return missing().isEmpty();
+              return needs.stream().allMatch(this::isAllowed);
             });
   }
 
@@ -235,7 +259,7 @@ public final class RequiredRights {
             right -> {
               needs.clear();
               named(catalog, table, new Demand(right, false), Caller.current());
-              return missing().isEmpty();
+              return needs.stream().allMatch(this::isAllowed);
             });
   }
 
@@ -268,7 +292,11 @@ public final class RequiredRights {
       return;
     }
     table(view.desc(), Right.SELECT, caller);
-    String owner = TableObjects.userOfView(view.desc());
+    boolean isChecked = grants.requiresRightsCheck(Caller.current());
+    String owner =
+        isChecked
+            ? PresentOwners.userOfView(view.desc(), session)
+            : TableObjects.userOfView(view.desc());
     add(view.child(), owner == null || owner.isEmpty() ? caller : grants.lookUpUser(owner));
   }
 
@@ -306,6 +334,8 @@ public final class RequiredRights {
       table(relation.tableMeta(), Right.SELECT, caller);
     } else if (plan instanceof DataSourceV2Relation relation) {
       table(relation, Right.SELECT, caller);
+    } else if (plan instanceof StreamingDataSourceV2ScanRelation microBatch) {
+      stream(microBatch.relation(), caller);
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {

@@ -172,7 +172,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
               + " may not set "
               + key
               + ". An administrator can set it for the Spark server.";
-      throw Errors.raise(ERROR_CLASS, SQL_STATE, message);
+      throw denied(message);
     }
   }
 
@@ -234,13 +234,26 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     return Optional.empty();
   }
 
+  /** Refuses a caller who does not own the object, also while rights are off. */
+  public static void requireOwnership(Securable object, SparkSession session) {
+    List<RequiredRight> missing = RequiredRights.missingToManage(object, session);
+    if (!missing.isEmpty()) {
+      throw denied(missing, Caller.current());
+    }
+  }
+
+  /** Returns a permission error that no grant can cure. */
+  public static RuntimeException denied(String message) {
+    return Errors.raise(ERROR_CLASS, SQL_STATE, message);
+  }
+
   /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     OperationTracker.recordMissingRights(missing);
     return Errors.raise(ERROR_CLASS, SQL_STATE, message(missing, caller));
   }
 
-  static String message(List<RequiredRight> missing, Caller caller) {
+  public static String message(List<RequiredRight> missing, Caller caller) {
     Map<String, List<RequiredRight>> byUser =
         missing.stream().collect(Collectors.groupingBy(need -> need.caller().name()));
     String subjects =

@@ -107,7 +107,7 @@ final class TableObjects {
     return isCertain ? view.owner() : null;
   }
 
-  private static boolean isIcebergTableOrView(CatalogTable table) {
+  static boolean isIcebergTableOrView(CatalogTable table) {
     return table
         .properties()
         .get("table_type")

@@ -13,6 +13,7 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
+import org.libra.spark.protocol.CoresReport;
 import org.libra.spark.protocol.OperationsReport.CoreWait;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.PromiseReport;
@@ -91,6 +92,14 @@ public final class CoreScheduler {
       int reserved = pools.stream().mapToInt(it -> it.reservedCores()).sum();
       boolean preempts = pools.stream().anyMatch(it -> it.preemptAfterMs() != null);
       return hasReserves ? CorePromise.check(context, gate, reserved, preempts) : List.of();
+    }
+  }
+
+  /** Reports how many cores the server has, and how many of them run a task. */
+  public CoresReport coresReport() {
+    synchronized (context.taskScheduler()) {
+      List<TaskSetManager> stages = Stages.below(context.taskScheduler().rootPool());
+      return new CoresReport(stages.stream().mapToInt(it -> it.runningTasks()).sum(), cores());
     }
   }
 

@@ -19,6 +19,7 @@ import org.apache.spark.sql.catalyst.plans.logical.Union;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
@@ -28,6 +29,7 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
@@ -86,6 +88,20 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       return plan;
     }
     return new ExternalCommandExecutor(locked, plan.nodeName(), Map$.MODULE$.empty());
+  }
+
+  /** Changes a table's entry in the catalog, while no other statement alters or drops the table. */
+  public static void runLocked(List<String> table, SparkSession session, Runnable change) {
+    ExternalCommandRunner runner =
+        (name, options) -> {
+          change.run();
+          return new String[0];
+        };
+    LogicalPlan plan = new ExternalCommandExecutor(runner, "ALTER", Map$.MODULE$.empty());
+    LockedCommand locked = new LockedCommand(session, plan);
+    locked.needs(name(table), true);
+    locked.publishesAtOnce();
+    locked.executeCommand("ALTER", CaseInsensitiveStringMap.empty());
   }
 
   private void add(LogicalPlan command, LockedCommand locked) {

@@ -28,6 +28,7 @@ class PromisesTest {
     "spark.hadoop.fs.s3a.secret.key=x, , off, Rights",
     "spark.hadoop.fs.azure.account.key.lake=x, , off, Rights",
     ".s3.secret-access-key=x, , off, Rights",
+    "spark.connect.authenticate.token=x, , limited, token",
   })
   void settingsLimitPromises(String settings, String logStoreProblem, String states, String words) {
     SparkConf conf = new SparkConf(false).set(CATALOG, "org.apache.iceberg.spark.SparkCatalog");
@@ -40,7 +41,7 @@ class PromisesTest {
     List<PromiseReport> limits = promises.reports;
     // A key in the environment of this test would count in each row.
     if (System.getenv("AWS_SECRET_ACCESS_KEY") == null || words.equals("Rights")) {
-      limits.add(Promises.checkKeys(conf));
+      limits.addAll(Promises.checkRights(conf));
     }
     limits.removeIf(it -> it.state().equals("holds"));
     assertEquals(states, String.join(" ", limits.stream().map(PromiseReport::state).toList()));

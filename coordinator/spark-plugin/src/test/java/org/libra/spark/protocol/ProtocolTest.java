@@ -36,8 +36,10 @@ class ProtocolTest {
           entry("batch-report", BatchMessages.Report.class),
           entry("batch-response", BatchMessages.Response.class),
           entry("caller", CallerInfo.class),
+          entry("cores", CoresReport.class),
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),
+          entry("owned", GrantMessages.Owned.class),
           entry("hello", HandshakeResponse.class),
           entry("lock-answer", LockMessages.RegistryResponse.class),
           entry("lock-report", LockMessages.ProcessReport.class),
@@ -108,7 +110,9 @@ class ProtocolTest {
             Protocol.PROMISES_KEY,
             Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX,
             Protocol.REUSE_KEY_PREFIX,
-            Protocol.CATALOG_ID_KEY);
+            Protocol.CATALOG_ID_KEY,
+            Protocol.CORES_KEY,
+            Protocol.OWNED_KEY_PREFIX);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,

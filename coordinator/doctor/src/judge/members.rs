@@ -1,0 +1,75 @@
+//! Checks who may use which pool, and which groups tokens have.
+
+use libra_proto::admin::{AvoidableLimit, WithheldGroup};
+
+use super::{Check, Facts, Findings, Severity, listed};
+
+/// A finding names at most this many users.
+const MAX_NAMES: usize = 10;
+
+/// Looks at all nodes, because their files can differ in who may use a pool.
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    let diagnoses = || facts.diagnosed().map(|(_, diagnosis)| diagnosis);
+    for limit in distinct(diagnoses().flat_map(|it| &it.avoidable_limits)) {
+        avoidable_limit(limit, findings);
+    }
+    for WithheldGroup { group, users } in distinct(diagnoses().flat_map(|it| &it.withheld_groups)) {
+        findings.add(
+            Check::Settings,
+            Severity::Note,
+            None,
+            format!("the upgrade has put {} into the group {group}, but their tokens that lacked it before still lack it", first_names(users)),
+            format!("`libra admin tokens list` shows these tokens; to give them the group: libra admin groups add {group} USER"),
+        );
+    }
+}
+
+fn avoidable_limit(limit: &AvoidableLimit, findings: &mut Findings) {
+    let (severity, who, cure) = if limit.users.is_empty() {
+        // A pool that users only get by naming it can be an offer, such as a fast lane for short statements.
+        let severity = if limit.is_imposed {
+            Severity::Warning
+        } else {
+            Severity::Note
+        };
+        (
+            severity,
+            "everybody".to_owned(),
+            "close them, which counts where users log in: libra admin pools set POOL --groups GROUP",
+        )
+    } else {
+        (
+            Severity::Note,
+            first_names(&limit.users),
+            "take these users out of them; nothing, if they are meant to choose",
+        )
+    };
+    let what = format!(
+        "{who} can avoid {} of the pool {} by naming another pool: {}",
+        listed(&limit.limits),
+        limit.pool,
+        limit.other_pools.join(", ")
+    );
+    findings.add(
+        Check::Limits,
+        severity,
+        None,
+        what,
+        format!("give the other pools the same limits, or {cure}"),
+    );
+}
+
+fn first_names(names: &[String]) -> String {
+    let rest = (names.len() > MAX_NAMES).then(|| format!("{} more", names.len() - MAX_NAMES));
+    listed(names.iter().take(MAX_NAMES).chain(&rest))
+}
+
+fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut distinct = Vec::new();
+    for item in items {
+        if !distinct.contains(&item) {
+            distinct.push(item);
+        }
+    }
+    distinct
+}

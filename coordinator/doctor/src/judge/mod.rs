@@ -1,0 +1,134 @@
+//! Derives the findings of `libra admin doctor` from facts about the cluster.
+//!
+//! PURE: facts in, findings out. All thresholds are defined in this folder.
+//!
+//! **Invariant:** each finding describes the problem, the affected node, and what to do next.
+
+mod cluster;
+mod default_session;
+mod members;
+mod nodes;
+mod server_groups;
+mod settings;
+mod spark;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+use super::facts::Facts;
+
+/// The checks of `libra admin doctor`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Check {
+    /// Every node answers, is ready, and is a member of the cluster.
+    Nodes,
+    /// A majority of voters works, and one of them could fail without stopping the cluster.
+    Quorum,
+    /// There is one leader, and all nodes name the same.
+    Leader,
+    /// All nodes have applied the log nearly as far as the leader.
+    Lag,
+    /// Nodes hold their leases.
+    Leases,
+    /// There is room on the disks.
+    Disk,
+    /// The disks are fast enough when writes are synced.
+    Fsync,
+    /// The clocks agree.
+    Clocks,
+    /// All nodes run the same version.
+    Versions,
+    /// All nodes reach all Spark Connect endpoints.
+    Spark,
+    /// The servers of all server groups can start, take sessions from each other, and end.
+    Servers,
+    /// The pool plugin is loaded in Spark.
+    Plugin,
+    /// The promises about tables hold on each Spark server, and no lock is stuck.
+    Tables,
+    /// The nodes' configuration files match the cluster's settings, and the settings fit together.
+    Settings,
+    /// No limit is nearly reached, and none can be avoided by naming another pool.
+    Limits,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// For information; often nothing needs to be done.
+    Note,
+    /// The cluster works, but may soon fail or is slower than it should be.
+    Warning,
+    /// Something does not work.
+    Problem,
+}
+
+/// Something that a check has found, and what to do about it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub check: Check,
+    pub severity: Severity,
+    /// The affected node; `None` = the whole cluster.
+    #[serde(rename = "nodeId")]
+    pub node: Option<u64>,
+    /// Description of the problem.
+    pub what: String,
+    /// Advice: what to do next.
+    #[serde(rename = "nextStep")]
+    pub next: String,
+}
+
+/// Collects findings.
+#[derive(Debug, Default)]
+struct Findings(Vec<Finding>);
+
+impl Findings {
+    fn add(
+        &mut self,
+        check: Check,
+        severity: Severity,
+        node: Option<u64>,
+        what: impl Into<String>,
+        next: impl Into<String>,
+    ) {
+        self.0.push(Finding {
+            check,
+            severity,
+            node,
+            what: what.into(),
+            next: next.into(),
+        });
+    }
+}
+
+/// Runs all checks. The findings are sorted by severity, then by check.
+pub fn judge(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Findings::default();
+    cluster::judge(facts, &mut findings);
+    for node in &facts.nodes {
+        nodes::judge(node, &mut findings);
+    }
+    spark::judge(facts, &mut findings);
+    server_groups::judge(facts, &mut findings);
+    tables::judge(facts, &mut findings);
+    settings::judge(facts, &mut findings);
+    default_session::judge(facts, &mut findings);
+    members::judge(facts, &mut findings);
+    let Findings(mut findings) = findings;
+    findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));
+    findings
+}
+
+/// Joins items to `1`, `1 and 2`, or `1, 2 and 3`.
+fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    match items.as_slice() {
+        [] => "none".to_owned(),
+        [one] => one.clone(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
+}

@@ -1,0 +1,68 @@
+//! Checks whether the nodes' configuration files match the cluster's settings.
+
+use std::collections::BTreeMap;
+
+use libra_proto::admin::SettingDiagnosis;
+
+use super::{Check, Facts, Findings, Severity, listed};
+use crate::setting_names::{setting_name, settings_set_command};
+
+/// A setting whose value in a node's configuration file differs from the cluster's value.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Difference<'a> {
+    name: &'a str,
+    file: &'a str,
+    in_force: &'a str,
+}
+
+impl<'a> Difference<'a> {
+    fn of(setting: &'a SettingDiagnosis) -> Self {
+        Self {
+            name: setting_name(&setting.key),
+            file: &setting.configured,
+            in_force: &setting.in_force,
+        }
+    }
+}
+
+/// Adds one finding for each group of nodes with the same differences. The command in the finding changes all these
+/// settings at once, because single changes could contradict each other.
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    let mut files: BTreeMap<Vec<Difference<'_>>, Vec<u64>> = BTreeMap::new();
+    for (node, diagnosis) in facts.diagnosed() {
+        let differing = diagnosis.settings.iter().filter(|setting| setting.differs);
+        let differing: Vec<_> = differing.map(Difference::of).collect();
+        if !differing.is_empty() {
+            files.entry(differing).or_default().push(node.id());
+        }
+    }
+    for (differing, nodes) in files {
+        let named = differing.iter().map(|it| {
+            let Difference { name, file, .. } = it;
+            format!(
+                "{name} is {file} in the file and {} in the cluster",
+                it.in_force
+            )
+        });
+        let values = differing.iter().map(|it| (it.name, it.file));
+        let next = match settings_set_command(values) {
+            Some(command) => format!(
+                "to use the file's values in the cluster: {command}; to keep the cluster's values, \
+                 write them into the file"
+            ),
+            None => "write the cluster's mode into the file".to_owned(),
+        };
+        findings.add(
+            Check::Settings,
+            // A difference is only a note, because `settings set` is the normal way to change a setting.
+            Severity::Note,
+            None,
+            format!(
+                "application.yml of node {} differs from the cluster's settings, which apply: {}",
+                listed(nodes),
+                listed(named)
+            ),
+            next,
+        );
+    }
+}

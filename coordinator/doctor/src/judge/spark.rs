@@ -1,0 +1,308 @@
+//! Checks of Spark: reachability, versions, the pool plugin.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use libra_proto::admin::{EndpointDiagnosis, KeptSlot, PluginState, Reachable, TaskReaper};
+
+use super::{Check, Facts, Findings, Severity, listed};
+
+/// A Spark server needs help if it still computes a statement this many ms after the statement has ended.
+const KEPT_TOO_LONG_MS: u64 = 60_000;
+
+/// What each node reports about one Spark endpoint, by node id.
+type EndpointByNode<'a> = BTreeMap<u64, &'a EndpointDiagnosis>;
+
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    let mut endpoints: BTreeMap<&str, EndpointByNode<'_>> = BTreeMap::new();
+    let mut answered = BTreeSet::new();
+    for (node, diagnosis) in facts.diagnosed() {
+        answered.insert(node.id());
+        for endpoint in &diagnosis.endpoints {
+            let by_node = endpoints.entry(endpoint.name.as_str()).or_default();
+            by_node.insert(node.id(), endpoint);
+        }
+    }
+    let mut configured = facts.diagnosed().map(|(_, it)| &it.metastore);
+    catalogs(&endpoints, configured.find(|it| !it.is_empty()), findings);
+    kept_slots(&facts.cluster.kept_slots, findings);
+    for (name, by_node) in &endpoints {
+        reachability(name, by_node, findings);
+        versions(name, by_node, findings);
+        memory(name, by_node, findings);
+        plugin(name, by_node, findings);
+        read_limits(name, by_node, findings);
+        safeguards(name, by_node, findings);
+        token(name, by_node, findings);
+        task_reaper(name, by_node, findings);
+        let without = answered.iter().filter(|node| !by_node.contains_key(node));
+        let without: Vec<_> = without.collect();
+        if !without.is_empty() {
+            findings.add(
+                Check::Settings,
+                Severity::Warning,
+                None,
+                format!(
+                    "{name} is not among the endpoints of node {}",
+                    listed(without)
+                ),
+                "give all nodes the same spark.remote: sessions on it cannot move there",
+            );
+        }
+    }
+}
+
+/// Checks whether sessions see the same tables on all endpoints and in the applications that Libra launches.
+/// `configured` is the metastore of these applications.
+fn catalogs(
+    endpoints: &BTreeMap<&str, EndpointByNode<'_>>,
+    configured: Option<&String>,
+    findings: &mut Findings,
+) {
+    let metastore_of = |by_node: &EndpointByNode<'_>| {
+        let mut known = by_node.values().filter_map(|it| it.metastore.clone());
+        known.next()
+    };
+    let known = endpoints.iter();
+    let known = known.filter_map(|(name, by_node)| Some((*name, metastore_of(by_node)?)));
+    let configured = configured.map(|it| ("spark.catalog", it.clone()));
+    let known: Vec<(&str, String)> = known.chain(configured).collect();
+    let metastores: BTreeSet<&String> = known.iter().map(|(_, metastore)| metastore).collect();
+    let is_shared = metastores.len() == 1 && !metastores.contains(&String::new());
+    if known.len() < 2 || is_shared {
+        return;
+    }
+    let described = known
+        .iter()
+        .map(|(name, metastore)| match metastore.as_str() {
+            "" => format!("{name} has a catalog of its own"),
+            _ => format!("{name} uses {metastore}"),
+        });
+    findings.add(
+        Check::Spark,
+        Severity::Warning,
+        None,
+        format!(
+            "a table that is made on one Spark server is missing on others: {}",
+            described.collect::<Vec<_>>().join(", ")
+        ),
+        "start all of them with the same spark.hadoop.hive.metastore.uris (deploy/docs/catalog.md)",
+    );
+}
+
+/// Reports the statements that Spark still computes although they have ended.
+fn kept_slots(kept: &[KeptSlot], findings: &mut Findings) {
+    let mut by_endpoint: BTreeMap<&str, Vec<&KeptSlot>> = BTreeMap::new();
+    for slot in kept {
+        by_endpoint.entry(&slot.endpoint).or_default().push(slot);
+    }
+    for (endpoint, slots) in by_endpoint {
+        let longest_ms = slots.iter().map(|slot| slot.kept_ms).max();
+        let longest_ms = longest_ms.unwrap_or_default();
+        let (severity, next) = if longest_ms > KEPT_TOO_LONG_MS {
+            (
+                Severity::Problem,
+                "restart this Spark server, and let its task reaper end such tasks in future: see \
+                 deploy/docs/runaways.md",
+            )
+        } else {
+            (
+                Severity::Note,
+                "nothing: the slots become free as soon as Spark has no task of these statements",
+            )
+        };
+        let what = format!(
+            "Spark at {endpoint} still computes {}, though already ended, the longest for {} s: their slots stay taken",
+            listed(slots.iter().map(|slot| &slot.job_id)),
+            longest_ms / 1_000
+        );
+        findings.add(Check::Spark, severity, None, what, next);
+    }
+}
+
+/// Checks whether a cancelled statement can go on computing on the Spark server `name`.
+fn task_reaper(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let reapers: BTreeSet<TaskReaper> = by_node.values().map(|it| it.task_reaper()).collect();
+    if reapers.contains(&TaskReaper::Off) {
+        findings.add(
+            Check::Spark,
+            Severity::Warning,
+            None,
+            format!(
+                "{name} does not end tasks that ignore a cancellation: they can keep its cores for minutes"
+            ),
+            "start Spark with the spark.task.* settings of deploy/spark/spark-defaults.conf",
+        );
+    } else if reapers.contains(&TaskReaper::Local) {
+        findings.add(
+            Check::Spark,
+            Severity::Note,
+            None,
+            format!("{name} runs in local mode, where nothing can end a task that ignores a cancellation"),
+            "nothing, to try things out; for many users, run Spark on a cluster: see deploy/docs/runaways.md",
+        );
+    }
+}
+
+fn reachability(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let mut defects: BTreeMap<(&str, &str), Vec<u64>> = BTreeMap::new();
+    for (node, it) in by_node.iter().filter(|(_, it)| !it.problem.is_empty()) {
+        let defect = (it.problem.as_str(), it.cure.as_str());
+        defects.entry(defect).or_default().push(*node);
+    }
+    for ((problem, cure), nodes) in defects {
+        let who = match nodes.len() == by_node.len() {
+            true => "Libra".to_owned(),
+            false => format!("node {}", listed(nodes)),
+        };
+        let what = format!("{who} cannot use {name}: {problem}");
+        findings.add(Check::Spark, Severity::Problem, None, what, cure);
+    }
+    let unreachable_from = by_node
+        .iter()
+        .filter(|(_, it)| it.reachable() == Reachable::No && it.problem.is_empty());
+    let unreachable_from: Vec<u64> = unreachable_from.map(|(node, _)| *node).collect();
+    if unreachable_from.is_empty() {
+        return;
+    }
+    let next = "check that Spark Connect runs there and that the nodes can reach its port";
+    if unreachable_from.len() == by_node.len() {
+        findings.add(
+            Check::Spark,
+            Severity::Problem,
+            None,
+            format!("no node can reach {name}: its statements wait"),
+            next,
+        );
+    } else {
+        findings.add(
+            Check::Spark,
+            Severity::Warning,
+            None,
+            format!(
+                "node {} cannot reach {name}, but other nodes can",
+                listed(unreachable_from)
+            ),
+            format!("{next}. Until then these nodes get no sessions of this endpoint"),
+        );
+    }
+}
+
+fn versions(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let versions = by_node.values().flat_map(|it| &it.spark_versions);
+    let versions: BTreeSet<&String> = versions.collect();
+    if versions.len() > 1 {
+        findings.add(
+            Check::Spark,
+            Severity::Note,
+            None,
+            format!(
+                "sessions on {name} were opened in Spark {}",
+                listed(versions)
+            ),
+            "nothing, if Spark was updated: older sessions use the new version when they are \
+             reopened",
+        );
+    }
+}
+
+fn memory(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    if by_node
+        .values()
+        .any(|it| it.remembers_operations == Some(false))
+    {
+        findings.add(
+            Check::Spark,
+            Severity::Note,
+            None,
+            format!(
+                "{name} does not remember operation ids: if the outcome of a statement is unknown, \
+                 Libra does not send it again (at most once)"
+            ),
+            "Spark 4.1 and newer remember them",
+        );
+    }
+}
+
+/// Checks whether concurrent users of the Spark server `name` can lose or miss each other's writes.
+fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    if by_node.values().any(|it| it.reads_stale_files) {
+        findings.add(
+            Check::Plugin,
+            Severity::Warning,
+            None,
+            format!(
+                "{name} keeps lists of files: who has read a table does not see what others write to it"
+            ),
+            "start Spark with spark.sql.filesourceTableRelationCacheSize=0, or with the plug-in of \
+             this version (coordinator/spark-plugin)",
+        );
+    }
+    if by_node.values().any(|it| it.loses_concurrent_writes) {
+        findings.add(
+            Check::Plugin,
+            Severity::Warning,
+            None,
+            format!(
+                "two INSERTs into one table of {name} at the same time can lose rows, though both succeed"
+            ),
+            "start Spark with the plug-in of this version (coordinator/spark-plugin)",
+        );
+    }
+}
+
+/// Checks whether users can avoid the rights on tables by calling the Spark server `name` directly.
+fn token(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    if by_node.values().any(|it| it.lacks_token) {
+        findings.add(
+            Check::Spark,
+            Severity::Note,
+            None,
+            format!("rights are on, but {name} asks for no token: whoever reaches its port can act as any user"),
+            "nothing, if a firewall lets only Libra reach the port; otherwise set SPARK_CONNECT_AUTHENTICATE_TOKEN \
+             (deploy/docs/rights.md)",
+        );
+    }
+}
+
+/// Checks whether pools have a read limit that has no effect on the Spark server `name`. The limit needs the plug-in.
+fn read_limits(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let pools = by_node.values().flat_map(|it| &it.pools_without_read_limit);
+    let pools: BTreeSet<&String> = pools.collect();
+    if !pools.is_empty() {
+        findings.add(
+            Check::Plugin,
+            Severity::Warning,
+            None,
+            format!(
+                "maxReadBytes of pool {} has no effect in {name}: nothing counts the bytes there",
+                listed(pools)
+            ),
+            "start Spark with coordinator/spark-plugin (see its README)",
+        );
+    }
+}
+
+fn plugin(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+    let states: BTreeSet<PluginState> = by_node.values().map(|it| it.pool_interceptor()).collect();
+    if states.contains(&PluginState::Missing) {
+        findings.add(
+            Check::Plugin,
+            Severity::Note,
+            None,
+            format!(
+                "the pool plugin is not loaded in {name}: Libra shares the slots between pools, \
+                 but Spark treats the tasks of all pools alike"
+            ),
+            "nothing, if that is enough; otherwise start Spark with coordinator/spark-plugin (see its \
+             README)",
+        );
+    } else if !states.contains(&PluginState::Loaded) && !states.is_empty() {
+        findings.add(
+            Check::Plugin,
+            Severity::Note,
+            None,
+            format!("it is not known yet whether the pool plugin is loaded in {name}"),
+            "this is known once a session has been opened there",
+        );
+    }
+}

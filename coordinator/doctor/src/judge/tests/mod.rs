@@ -1,0 +1,289 @@
+//! Tests each finding: changes one fact of a healthy cluster and expects exactly the findings for it.
+
+mod cluster;
+mod nodes;
+mod server_groups;
+mod spark;
+
+use clap::ValueEnum;
+use libra_proto::admin::{
+    Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis,
+    FsyncDiagnosis, LeaseDiagnosis, Node, NodeRole, NodeState, PluginState, RaftDiagnosis,
+    Reachable, SettingDiagnosis, Totals,
+};
+
+use super::{Check, Facts, Severity, judge, listed};
+use crate::facts::{Clock, NodeFacts, Reply};
+
+const GIB: u64 = 1 << 30;
+
+fn diagnosis(node_id: u64) -> DiagnoseResponse {
+    DiagnoseResponse {
+        node_id,
+        build: Some(Build {
+            version: "0.1.0".to_owned(),
+            feature_level: 3,
+            ..Build::default()
+        }),
+        raft: Some(RaftDiagnosis {
+            role: if node_id == 1 { "leader" } else { "follower" }.to_owned(),
+            leader: 1,
+            term: 7,
+            formation: "member".to_owned(),
+            ..RaftDiagnosis::default()
+        }),
+        disk: Some(DiskDiagnosis {
+            data_dir: "/var/lib/libra".to_owned(),
+            total_bytes: 100 * GIB,
+            free_bytes: 50 * GIB,
+            min_free_bytes: GIB,
+            full: false,
+            readers: Vec::new(),
+        }),
+        fsync: Some(FsyncDiagnosis {
+            samples: 1_000,
+            p50_us: 300,
+            p99_us: 1_200,
+            max_us: 9_000,
+            total: 5_000,
+        }),
+        lease: Some(LeaseDiagnosis {
+            needed: true,
+            held: true,
+            left_ms: 1_000,
+            length_ms: 1_200,
+        }),
+        endpoints: vec![EndpointDiagnosis {
+            name: "sc://spark:15002".to_owned(),
+            reachable: Reachable::Yes.into(),
+            spark_versions: vec!["4.3.0".to_owned()],
+            pool_interceptor: PluginState::Loaded.into(),
+            remembers_operations: Some(true),
+            ..EndpointDiagnosis::default()
+        }],
+        settings: vec![SettingDiagnosis {
+            key: "libra.session.mode".to_owned(),
+            in_force: "SHARED".to_owned(),
+            configured: "SHARED".to_owned(),
+            differs: false,
+        }],
+        ready: true,
+        ..DiagnoseResponse::default()
+    }
+}
+
+fn node(node_id: u64) -> NodeFacts {
+    let role = if node_id == 1 {
+        NodeRole::Leader
+    } else {
+        NodeRole::Follower
+    };
+    let entry = Node {
+        node_id,
+        role: role.into(),
+        state: NodeState::Up.into(),
+        grpc: format!("host-{node_id}:9090"),
+        voter: true,
+        lag: Some(0),
+        ..Node::default()
+    };
+    let clock = Clock {
+        ahead_ms: 20,
+        max_error_ms: 2,
+    };
+    let diagnosis = Box::new(diagnosis(node_id));
+    let reply = Reply::Direct { diagnosis, clock };
+    NodeFacts { entry, reply }
+}
+
+fn healthy(nodes: u64) -> Facts {
+    Facts {
+        locks: Vec::new(),
+        server_groups: Vec::new(),
+        promises: Vec::new(),
+        cluster: ClusterStatusResponse {
+            cluster_name: "prod".to_owned(),
+            node_id: 1,
+            leader: 1,
+            term: 7,
+            feature_level: 3,
+            totals: Some(Totals {
+                live_sessions: 3,
+                max_sessions: 10,
+                ..Totals::default()
+            }),
+            from_leader: true,
+            ..ClusterStatusResponse::default()
+        },
+        nodes: (1..=nodes).map(node).collect(),
+    }
+}
+
+/// The diagnosis of the last node, for changes.
+fn last_diagnosis(facts: &mut Facts) -> &mut DiagnoseResponse {
+    match &mut facts.nodes.last_mut().unwrap().reply {
+        Reply::Direct { diagnosis, .. } | Reply::Relayed { diagnosis, .. } => diagnosis,
+        Reply::Nothing { .. } | Reply::Unknown => panic!("it says something"),
+    }
+}
+
+/// The last node's entry in the cluster status, for changes.
+fn last_node(facts: &mut Facts) -> &mut Node {
+    &mut facts.nodes.last_mut().unwrap().entry
+}
+
+fn make_unreachable(facts: &mut Facts, node: usize) {
+    let reason = "Connection refused".to_owned();
+    facts.nodes[node].reply = Reply::Nothing { reason };
+}
+
+fn endpoint(facts: &mut Facts) -> &mut EndpointDiagnosis {
+    &mut last_diagnosis(facts).endpoints[0]
+}
+
+fn change_all(facts: &mut Facts, mut change: impl FnMut(&mut DiagnoseResponse)) {
+    for node in &mut facts.nodes {
+        if let Reply::Direct { diagnosis, .. } = &mut node.reply {
+            change(diagnosis);
+        }
+    }
+}
+
+/// Expected findings: check, severity, node id, and a part of the description.
+type Expected = &'static [(Check, Severity, Option<u64>, &'static str)];
+
+#[track_caller]
+fn assert_found(what: &str, facts: &Facts, expected: Expected) {
+    let found = judge(facts);
+    let short: Vec<_> = found
+        .iter()
+        .map(|it| (it.check, it.severity, it.node))
+        .collect();
+    let wanted: Vec<_> = expected.iter().map(|it| (it.0, it.1, it.2)).collect();
+    assert_eq!(short, wanted, "{what}: {found:#?}");
+    for (found, (_, _, _, part)) in found.iter().zip(expected) {
+        assert!(found.what.contains(part), "{what}: {}", found.what);
+        assert!(!found.next.is_empty(), "{what}: no next step");
+        assert!(
+            !found.what.ends_with('.') && !found.next.ends_with('.'),
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn a_healthy_cluster_has_no_findings() {
+    for nodes in [3, 5] {
+        assert_found("healthy", &healthy(nodes), &[]);
+    }
+}
+
+/// A test case: its name, the change of a healthy cluster with three nodes, and all expected findings.
+type Row = (&'static str, fn(&mut Facts), Expected);
+
+fn set_last_clock(facts: &mut Facts, ahead_ms: i64, max_error_ms: i64) {
+    if let Reply::Direct { clock, .. } = &mut facts.nodes[2].reply {
+        *clock = Clock {
+            ahead_ms,
+            max_error_ms,
+        };
+    }
+}
+
+fn rows() -> impl Iterator<Item = &'static Row> {
+    [cluster::ROWS, nodes::ROWS, server_groups::ROWS, spark::ROWS]
+        .into_iter()
+        .flatten()
+}
+
+#[test]
+fn each_trouble_is_found_and_nothing_else() {
+    for (what, change, expected) in rows() {
+        let mut facts = healthy(3);
+        change(&mut facts);
+        assert_found(what, &facts, expected);
+    }
+}
+
+#[test]
+fn no_check_is_without_a_row() {
+    for check in Check::value_variants() {
+        let named = rows().flat_map(|(_, _, expected)| *expected);
+        assert!(named.map(|row| row.0).any(|it| it == *check), "{check:?}");
+    }
+}
+
+#[test]
+fn the_worst_is_said_first() {
+    let mut facts = healthy(4);
+    make_unreachable(&mut facts, 3);
+    let severities: Vec<_> = judge(&facts).iter().map(|it| it.severity).collect();
+    assert!(severities.is_sorted_by(|a, b| a >= b), "{severities:?}");
+}
+
+#[test]
+fn lists_read_as_sentences() {
+    assert_eq!(listed([1]), "1");
+    assert_eq!(listed([1, 2]), "1 and 2");
+    assert_eq!(listed([1, 2, 3]), "1, 2 and 3");
+}
+
+#[test]
+fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
+    let mut facts = healthy(3);
+    let setting = |key: &str, in_force: &str, configured: &str| SettingDiagnosis {
+        key: key.to_owned(),
+        in_force: in_force.to_owned(),
+        configured: configured.to_owned(),
+        differs: true,
+    };
+    last_diagnosis(&mut facts).settings = vec![
+        setting("libra.session.max-sessions", "10", "50"),
+        setting("spark.config.spark.scheduler.mode", "FAIR", "FIFO"),
+    ];
+    let found = judge(&facts);
+    let command = "libra admin settings set session.max-sessions 50 spark.scheduler.mode FIFO;";
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].next.contains(command), "{}", found[0].next);
+}
+
+#[test]
+fn a_shared_default_is_named_once_after_an_upgrade_and_is_a_problem_with_rights() {
+    let upgraded: Expected = &[(
+        Check::Settings,
+        Severity::Note,
+        None,
+        "as before the upgrade",
+    )];
+    let problem: Expected = &[(Check::Settings, Severity::Problem, None, "rights are on")];
+    for (mode, default, rights, is_chosen, expected) in [
+        ("SHARED", "shared", "off", false, upgraded),
+        ("SHARED", "shared", "on", false, problem),
+        ("SHARED", "shared", "on", true, problem),
+        ("SHARED", "shared", "off", true, &[]),
+        ("SHARED", "per-user", "on", true, &[]),
+        ("ISOLATED", "shared", "on", true, &[]),
+    ] {
+        let mut facts = healthy(3);
+        for node in &mut facts.nodes {
+            let Reply::Direct { diagnosis, .. } = &mut node.reply else {
+                continue;
+            };
+            let settings = [
+                ("session.mode", mode),
+                ("session.default", default),
+                ("rights", rights),
+            ];
+            diagnosis.settings = settings
+                .map(|(name, value)| SettingDiagnosis {
+                    key: format!("libra.{name}"),
+                    in_force: value.to_owned(),
+                    ..SettingDiagnosis::default()
+                })
+                .into();
+            let unchosen = (!is_chosen).then(|| "libra.session.default".to_owned());
+            diagnosis.unchosen_settings.extend(unchosen);
+        }
+        assert_found(&format!("{mode} {default} {rights}"), &facts, expected);
+    }
+}

@@ -1,0 +1,127 @@
+//! Cases for server groups.
+
+use libra_proto::admin::{
+    BlockedSession, FailedStarts, Server, ServerGroup, ServerGroupKind, ServerGroupSettings,
+    ServerState, SettingDiagnosis,
+};
+
+use super::{Facts, Row, change_all};
+use crate::judge::Check::Servers;
+use crate::judge::Severity::{Note, Problem, Warning};
+
+/// Adds an elastic group with a server in each of these states.
+fn add_group<'a>(facts: &'a mut Facts, states: &[ServerState]) -> &'a mut ServerGroup {
+    let servers = states.iter().zip(1..).map(|(state, number)| Server {
+        id: format!("bi-{number}"),
+        state: (*state).into(),
+        ..Server::default()
+    });
+    facts.server_groups.push(ServerGroup {
+        name: "bi".to_owned(),
+        kind: ServerGroupKind::Elastic.into(),
+        settings: Some(ServerGroupSettings {
+            max: Some(2),
+            ..ServerGroupSettings::default()
+        }),
+        pools: vec!["reports".to_owned()],
+        servers: servers.collect(),
+        ..ServerGroup::default()
+    });
+    &mut facts.server_groups[0]
+}
+
+fn fail_three_starts(group: &mut ServerGroup) {
+    group.failed_starts = Some(FailedStarts {
+        count: 3,
+        reason: "no such image".to_owned(),
+        ..FailedStarts::default()
+    });
+}
+
+fn pin(group: &mut ServerGroup) {
+    group.servers[0].pinned_by.push(BlockedSession {
+        session_id: "etl@ann".to_owned(),
+        loses: "its cached data".to_owned(),
+        ..BlockedSession::default()
+    });
+}
+
+fn share_default(facts: &mut Facts) {
+    let settings =
+        [("mode", "SHARED"), ("default", "shared")].map(|(name, value)| SettingDiagnosis {
+            key: format!("libra.session.{name}"),
+            in_force: value.to_owned(),
+            ..SettingDiagnosis::default()
+        });
+    change_all(facts, |it| it.settings = settings.to_vec());
+}
+
+pub(super) const ROWS: &[Row] = &[
+    (
+        "no server runs at all",
+        |facts| {
+            add_group(facts, &[]).parked_sessions = 2;
+            change_all(facts, |it| it.endpoints.clear());
+        },
+        &[],
+    ),
+    (
+        "no start succeeds",
+        |facts| fail_three_starts(add_group(facts, &[ServerState::Starting])),
+        &[(Servers, Problem, None, "The last one: no such image")],
+    ),
+    (
+        "starts fail, but an old server works",
+        |facts| fail_three_starts(add_group(facts, &[ServerState::Ready])),
+        &[(Servers, Warning, None, "3 servers of the server group bi")],
+    ),
+    (
+        "the only server has no executor",
+        |facts| {
+            let group = add_group(facts, &[ServerState::Warming]);
+            (group.need, group.servers[0].waits_for) = (1, "a worker".to_owned());
+        },
+        &[(Servers, Problem, None, "no room for bi-1")],
+    ),
+    (
+        "one of two servers does not answer",
+        |facts| add_group(facts, &[ServerState::Ready; 2]).servers[1].unreachable = true,
+        &[(Servers, Warning, None, "cannot use bi-2")],
+    ),
+    (
+        "a session pins a server that may stay",
+        |facts| pin(add_group(facts, &[ServerState::Ready])),
+        &[],
+    ),
+    (
+        "a session pins a server that should go",
+        |facts| pin(add_group(facts, &[ServerState::Draining])),
+        &[(Servers, Warning, None, "etl@ann would lose its cached data")],
+    ),
+    (
+        "the servers have no shared folder",
+        |facts| add_group(facts, &[]).lacks_shared_folder = true,
+        &[(Servers, Warning, None, "no shared folder")],
+    ),
+    (
+        "the servers have different catalogs",
+        |facts| add_group(facts, &[]).lacks_shared_catalog = true,
+        &[(Servers, Note, None, "the same catalog")],
+    ),
+    (
+        "all share a session, and the group may grow",
+        |facts| {
+            share_default(facts);
+            add_group(facts, &[]);
+        },
+        &[(Servers, Note, None, "a session uses one server")],
+    ),
+    (
+        "all share a session on the only fixed server",
+        |facts| {
+            share_default(facts);
+            add_group(facts, &[ServerState::Ready]).settings = None;
+        },
+        &[],
+    ),
+];

@@ -1,0 +1,249 @@
+//! Cases for Spark and settings.
+
+use libra_proto::admin::{
+    KeptSlot, LockState, PluginState, Promise, PromiseState, Reachable, TableLock, TaskReaper,
+};
+
+use super::{Row, change_all, endpoint, last_diagnosis};
+use crate::judge::Check::*;
+use crate::judge::Severity::{Note, Problem, Warning};
+
+pub(super) const ROWS: &[Row] = &[
+    (
+        "a promise is off on two of three servers",
+        |facts| {
+            let states = [
+                ("a", PromiseState::Off),
+                ("b", PromiseState::Holds),
+                ("c", PromiseState::Off),
+            ];
+            facts.promises.extend(states.map(|(server, state)| Promise {
+                server: server.to_owned(),
+                state: state.into(),
+                cure: "use another committer".to_owned(),
+                ..Promise::default()
+            }));
+        },
+        &[(Tables, Warning, None, "does not hold on a and c")],
+    ),
+    (
+        "one of two servers that commit is silent",
+        |facts| {
+            facts.locks.extend(["a", "b"].map(|owner| TableLock {
+                owner: owner.to_owned(),
+                owner_is_silent: owner == "b",
+                state: LockState::Publishing.into(),
+                ..TableLock::default()
+            }));
+        },
+        &[(
+            Tables,
+            Problem,
+            None,
+            "b has stopped answering during a commit",
+        )],
+    ),
+    (
+        "one node does not reach Spark",
+        |facts| endpoint(facts).set_reachable(Reachable::No),
+        &[(
+            Spark,
+            Warning,
+            None,
+            "node 3 cannot reach sc://spark:15002, but other nodes can",
+        )],
+    ),
+    (
+        "no node reaches Spark",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.endpoints[0].set_reachable(Reachable::No)
+            })
+        },
+        &[(Spark, Problem, None, "no node can reach sc://spark:15002")],
+    ),
+    (
+        "nobody has tried Spark yet",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.endpoints[0].set_reachable(Reachable::Unknown)
+            })
+        },
+        &[],
+    ),
+    (
+        "Spark was updated",
+        |facts| endpoint(facts).spark_versions.push("4.4.0".to_owned()),
+        &[(Spark, Note, None, "were opened in Spark 4.3.0 and 4.4.0")],
+    ),
+    (
+        "an engine without memory",
+        |facts| endpoint(facts).remembers_operations = Some(false),
+        &[(Spark, Note, None, "at most once")],
+    ),
+    (
+        "a node has other endpoints",
+        |facts| endpoint(facts).name = "sc://other:15002".to_owned(),
+        &[
+            (
+                Settings,
+                Warning,
+                None,
+                "sc://other:15002 is not among the endpoints of node 1 and 2",
+            ),
+            (
+                Settings,
+                Warning,
+                None,
+                "sc://spark:15002 is not among the endpoints of node 3",
+            ),
+        ],
+    ),
+    (
+        "two servers have tables of their own",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                let mut other = diagnosis.endpoints[0].clone();
+                other.name = "sc://other:15002".to_owned();
+                other.metastore = Some("thrift://hive:9083".to_owned());
+                diagnosis.endpoints[0].metastore = Some(String::new());
+                diagnosis.endpoints.push(other);
+            })
+        },
+        &[(
+            Spark,
+            Warning,
+            None,
+            "a table that is made on one Spark server is missing on others",
+        )],
+    ),
+    (
+        "a server has another catalog than the configuration",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.metastore = "thrift://hive:9083".to_owned();
+                diagnosis.endpoints[0].metastore = Some(String::new());
+            })
+        },
+        &[(
+            Spark,
+            Warning,
+            None,
+            "spark.catalog uses thrift://hive:9083",
+        )],
+    ),
+    (
+        "rights are on, and Spark asks for no token",
+        |facts| endpoint(facts).lacks_token = true,
+        &[(Spark, Note, None, "sc://spark:15002 asks for no token")],
+    ),
+    (
+        "the plugin is missing",
+        |facts| endpoint(facts).set_pool_interceptor(PluginState::Missing),
+        &[(
+            Plugin,
+            Note,
+            None,
+            "the pool plugin is not loaded in sc://spark:15002",
+        )],
+    ),
+    (
+        "a limit of bytes needs the plugin",
+        |facts| {
+            let pools = &mut endpoint(facts).pools_without_read_limit;
+            pools.extend(["etl".to_owned(), "reports".to_owned()]);
+        },
+        &[(
+            Plugin,
+            Warning,
+            None,
+            "maxReadBytes of pool etl and reports has no effect in sc://spark:15002",
+        )],
+    ),
+    (
+        "nobody knows of the plugin",
+        |facts| {
+            change_all(facts, |diagnosis| {
+                diagnosis.endpoints[0].set_pool_interceptor(PluginState::Unknown);
+            });
+        },
+        &[(Plugin, Note, None, "it is not known yet")],
+    ),
+    (
+        "a node knows of the plugin, others do not",
+        |facts| endpoint(facts).set_pool_interceptor(PluginState::Unknown),
+        &[],
+    ),
+    (
+        "Spark was started without the plug-in's safeguards",
+        |facts| {
+            let spark = endpoint(facts);
+            (spark.reads_stale_files, spark.loses_concurrent_writes) = (true, true);
+        },
+        &[
+            (
+                Plugin,
+                Warning,
+                None,
+                "does not see what others write to it",
+            ),
+            (Plugin, Warning, None, "can lose rows"),
+        ],
+    ),
+    (
+        "Spark still computes what has ended",
+        |facts| facts.cluster.kept_slots = vec![kept(47, 9_000), kept(48, 2_000)],
+        &[(
+            Spark,
+            Note,
+            None,
+            "sc://spark:15002 still computes job-47 and job-48, though already ended, the longest for 9 s",
+        )],
+    ),
+    (
+        "Spark does not get rid of what has ended",
+        |facts| facts.cluster.kept_slots = vec![kept(47, 61_000)],
+        &[(Spark, Problem, None, "still computes job-47")],
+    ),
+    (
+        "nothing ends tasks that ignore a cancellation",
+        |facts| endpoint(facts).set_task_reaper(TaskReaper::Off),
+        &[(
+            Spark,
+            Warning,
+            None,
+            "sc://spark:15002 does not end tasks that ignore a cancellation",
+        )],
+    ),
+    (
+        "Spark runs in local mode",
+        |facts| endpoint(facts).set_task_reaper(TaskReaper::Local),
+        &[(
+            Spark,
+            Note,
+            None,
+            "sc://spark:15002 runs in local mode, where nothing can end a task",
+        )],
+    ),
+    (
+        "a setting differs",
+        |facts| {
+            let setting = &mut last_diagnosis(facts).settings[0];
+            (setting.configured, setting.differs) = ("ISOLATED".to_owned(), true);
+        },
+        &[(
+            Settings,
+            Note,
+            None,
+            "of node 3 differs from the cluster's settings, which apply: session.mode is ISOLATED",
+        )],
+    ),
+];
+
+fn kept(job: u64, kept_ms: u64) -> KeptSlot {
+    KeptSlot {
+        endpoint: "sc://spark:15002".to_owned(),
+        job_id: format!("job-{job}"),
+        kept_ms,
+    }
+}

@@ -1,0 +1,164 @@
+//! `/table`: the owner of a table, who may read it and why, and who has used it. It also shows a schema or a catalog.
+
+use axum::response::Response;
+use http::Uri;
+use libra_proto::registry::{Grant, ObjectKind};
+use libra_service::{ObjectRights, StatementFilter};
+use libra_storage::history::TableUser;
+use maud::{Markup, html};
+
+use super::page::Visit;
+use super::parts::{facts, head, time};
+use super::query::{of_form, statements_with};
+use super::rights::{PAGE_ROWS, grants, new_grant, pages, path_with, table_path, unless_enforced};
+use crate::problem::Problem;
+
+const BATCH_ROWS: usize = 10;
+
+pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
+    let mut query = of_form(&uri, &["name", "user", "page"]);
+    let [name, user] =
+        ["name", "user"].map(|it| query.parsed::<String>(it, "a name").unwrap_or_default());
+    let page = query.number("page", &(1..=1_000_000), 1) as usize;
+    query.finish()?;
+    let name = match name.trim() {
+        name if name.is_empty() || name.contains(['.', ' ']) => name.to_owned(),
+        table => format!("default.{table}"),
+    };
+    let (service, caller) = (visit.api.service(), &visit.caller);
+    let rights = service.rights_on_object(caller, &name).await?;
+    let name = rights.object.object();
+    let users = match rights.object.kind() {
+        ObjectKind::Table => Some(service.table_users(caller, &name).await?),
+        _ => None,
+    };
+    let filter = StatementFilter {
+        table: users.is_some().then(|| name.clone()),
+        ..StatementFilter::default()
+    };
+    let batches = service
+        .batches_with_table(caller, &filter, true, BATCH_ROWS)
+        .await?
+        .batches;
+    let content = html! {
+        // Each refresh would ask Spark's catalog again.
+        h1 data-final { (name) }
+        (unless_enforced(&visit))
+        (owners(&rights))
+        (readers(&rights, &uri, user.trim(), page))
+        (grants_on(&rights, visit.is_admin()))
+        @if let Some(users) = users { (history(&name, &users, caller.may_observe().is_ok())) }
+        @if !batches.is_empty() { section { h2 { "The latest batches that have used it" } (super::batches::table(&batches)) } }
+    };
+    Ok(visit.page(&name, "/rights", &content))
+}
+
+fn owners(rights: &ObjectRights) -> Markup {
+    let is_object = |owner: &Grant| owner.name == rights.object.name;
+    let named = rights.owners.iter().map(|owner| {
+        let label = if is_object(owner) {
+            "Owner"
+        } else {
+            "Owner of its schema"
+        };
+        (label, html! { (owner.to) })
+    });
+    let named: Vec<_> = named.collect();
+    let last_part = rights.object.name.last().map_or("", String::as_str);
+    html! {
+        section #owner {
+            @match rights.exists {
+                None => p.waiting { "No Spark server tells the owner now. The owner may read it too, and is missing below." },
+                Some(false) => p.waiting {
+                    "Spark has nothing of this name. Is the schema right? "
+                    a href=(path_with("/rights", "object", last_part)) { "Search the grants for " (last_part) }
+                },
+                Some(true) if !rights.owners.iter().any(is_object) => p.muted { "The catalog records no owner." },
+                Some(true) => {}
+            }
+            @if !named.is_empty() { (facts(&named)) }
+        }
+    }
+}
+
+/// `user` is a part of the names to show.
+fn readers(rights: &ObjectRights, uri: &Uri, user: &str, page: usize) -> Markup {
+    let matching: Vec<_> = rights
+        .readers
+        .iter()
+        .filter(|(name, _)| name.contains(user))
+        .collect();
+    html! {
+        section #readers {
+            @if rights.is_complete {
+                h2 { "Who may read it, and why " span.muted { (rights.readers.len()) } }
+                form.search #find-reader method="get" action="/table" {
+                    input type="hidden" name="name" value=(rights.object.object());
+                    label { "User" input name="user" value=(user); }
+                    button { "Search" }
+                }
+            } @else { h2 { "May you read it?" } }
+            @if matching.is_empty() {
+                p.empty { @if rights.is_complete { "No such user may read it." } @else { "No grant lets you read it. Ask its owner." } }
+            } @else {
+                table.stacked {
+                    (head(&[("User", ""), ("Why", "")]))
+                    tbody { @for (name, reasons) in matching.iter().skip((page - 1) * PAGE_ROWS).take(PAGE_ROWS) { tr {
+                        td data-label="User" { (name) }
+                        td data-label="Why" { div { @for reason in reasons { div { (reason.text) } } } }
+                    } } }
+                }
+            }
+            (pages(uri, page, matching.len()))
+            @if rights.is_complete {
+                p.muted { "Others can get its rows through a view, with the right CODE, or with the right PATH on its files." }
+            }
+        }
+    }
+}
+
+fn grants_on(rights: &ObjectRights, is_admin: bool) -> Markup {
+    let name = rights.object.object();
+    let back = table_path(&name);
+    let rows = rights.grants.iter().take(PAGE_ROWS).map(|record| {
+        let is_on_object = record
+            .grant
+            .as_ref()
+            .is_some_and(|it| it.name == rights.object.name);
+        let may_revoke = is_admin || (rights.may_manage && is_on_object);
+        (record, None, may_revoke.then_some(back.as_str()))
+    });
+    html! {
+        section #grants {
+            h2 { @if rights.is_complete { "Grants " } @else { "Your grants " } span.muted { (rights.grants.len()) } }
+            (grants(rows))
+            @if rights.grants.len() > PAGE_ROWS {
+                p { "These are the first " (PAGE_ROWS) ". " a href=(path_with("/rights", "object", &name)) { "Search the grants" } }
+            }
+        }
+        @if rights.may_manage { section { (new_grant(Some(&rights.object), &back)) } }
+    }
+}
+
+fn history(name: &str, users: &[TableUser], sees_all: bool) -> Markup {
+    html! {
+        section #used {
+            h2 { @if sees_all { "Who has read and changed it" } @else { "When you have read and changed it" } }
+            @if users.is_empty() { p.empty { "The history has no such statement." } } @else {
+                table.stacked {
+                    (head(&[("User", ""), ("Did", ""), ("Statements", "number"), ("Last", "")]))
+                    tbody { @for user in users.iter().take(PAGE_ROWS) { tr {
+                        td data-label="User" { (user.user) }
+                        td data-label="Did" { @if user.is_write { "changed" } @else { "read" } }
+                        td.number data-label="Statements" { (user.statements) }
+                        td data-label="Last" { a href={ "/statements/" (user.last_job) } { (time(user.last_ms)) } }
+                    } } }
+                }
+                p {
+                    @if users.len() > PAGE_ROWS { "The latest " (PAGE_ROWS) " of " (users.len()) ". " }
+                    a href=(statements_with("table", name)) { "All its statements" }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The text that a model reads. Its first line says what has happened, and what to do next.
+
+use libra_proto::registry::{StatementRecord, StatementState};
+use libra_service::{ServiceError, StatementSnapshot};
+
+use super::bookmark::Bookmark;
+use super::table::{Table, cut};
+use crate::console::waiting;
+
+/// Spark's messages can end with a whole plan.
+const MAX_ERROR_CHARS: usize = 2_000;
+
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) text: String,
+    pub(super) is_error: bool,
+}
+
+impl From<ServiceError> for Answer {
+    fn from(error: ServiceError) -> Self {
+        let message = match error.outcome_unknown {
+            // The usual message speaks of a header.
+            true => {
+                "no leader answered, and the statement may have been accepted. The very same call never writes twice"
+            }
+            false => &error.message,
+        };
+        let advice = error
+            .retry_after_seconds
+            .map(|it| format!("; try again in {it} s"));
+        Self {
+            text: format!(
+                "{}: {}{}",
+                error.code.kind().name,
+                cut(message, MAX_ERROR_CHARS),
+                advice.unwrap_or_default()
+            ),
+            is_error: true,
+        }
+    }
+}
+
+impl Answer {
+    pub(super) fn of_statement(
+        statement: &StatementSnapshot,
+        bookmark: Bookmark,
+        table: Option<Table>,
+    ) -> Self {
+        let (job, record) = (bookmark.job, &*statement.record);
+        let why = waiting(statement)
+            .map(|it| format!(" It waits: {it}."))
+            .unwrap_or_default();
+        let state = match (record.state(), table) {
+            (StatementState::Succeeded, Some(table)) => {
+                format!("succeeded: {}", table.into_text(bookmark.offset))
+            }
+            (StatementState::Succeeded, None) => "succeeded. It returns no rows.".to_owned(),
+            (StatementState::Failed, _) => failure(record),
+            (StatementState::Cancelled, _) => "was cancelled.".to_owned(),
+            (StatementState::Running, _) => format!("is running; call result to wait for it.{why}"),
+            (StatementState::Queued | StatementState::Unspecified, _) => {
+                let place = match statement.waiting_for.as_ref().map_or(0, |it| it.ahead) {
+                    0 => "as the next in line".to_owned(),
+                    ahead => format!("behind {ahead}"),
+                };
+                format!("is queued {place}; call result to wait for it.{why}")
+            }
+        };
+        Self {
+            text: format!("{}{job} {state}", replay_notice(bookmark)),
+            is_error: matches!(
+                record.state(),
+                StatementState::Failed | StatementState::Cancelled
+            ),
+        }
+    }
+
+    /// The state or the rows of a statement cannot be read. The model must not take that for its failure.
+    pub(super) fn unavailable(bookmark: Bookmark, error: ServiceError) -> Self {
+        let tool = if error.retry_after_seconds.is_some() {
+            ": call result, the statement is not lost"
+        } else {
+            ""
+        };
+        Self {
+            text: format!(
+                "{}cannot show {}. {}{tool}",
+                replay_notice(bookmark),
+                bookmark.job,
+                Self::from(error).text
+            ),
+            is_error: true,
+        }
+    }
+
+    pub(super) fn of_cancel(had_ended: bool, statement: &StatementSnapshot) -> Self {
+        let outcome = match statement.record.state() {
+            state if had_ended => format!(
+                "had already ended ({}); nothing was changed.",
+                state.label()
+            ),
+            StatementState::Cancelled => "was cancelled.".to_owned(),
+            StatementState::Succeeded => "succeeded before Spark could stop it.".to_owned(),
+            StatementState::Failed => failure(&statement.record),
+            _ => "is being stopped; call result to see how it ends.".to_owned(),
+        };
+        Self {
+            text: format!("{} {outcome}", statement.job()),
+            is_error: false,
+        }
+    }
+}
+
+fn replay_notice(Bookmark { job, is_replay, .. }: Bookmark) -> String {
+    if !is_replay {
+        return String::new();
+    }
+    format!(
+        "not run again: an equal call has started {job}. To run it once more on purpose, add \"again\": \"{job}\".\n"
+    )
+}
+
+fn failure(record: &StatementRecord) -> String {
+    let message = record.error.clone().unwrap_or_default().full_message();
+    let message = message.replace("The token is for reading only.", "This tool only reads.");
+    let lines: Vec<&str> = message
+        .lines()
+        .filter(|it| !it.starts_with("\tat "))
+        .collect();
+    // Only writes have a key.
+    let effect = match (
+        record.idempotency_key.is_empty(),
+        record.has_written_nothing(),
+    ) {
+        (true, _) => "",
+        (false, true) => ", and has written nothing",
+        (false, false) => ", but may have changed data: look before you repeat it",
+    };
+    format!(
+        "failed{effect}: {}",
+        cut(lines.join("\n").trim(), MAX_ERROR_CHARS)
+    )
+}

@@ -1,0 +1,235 @@
+//! The endpoint for agents: the Model Context Protocol over streamable HTTP (modelcontextprotocol.io/specification).
+//!
+//! - `protocol`: JSON-RPC, and the revisions of MCP. `oauth`: tells clients where they get a token.
+//! - `tools`: what the six tools do; `tools.json` describes them to the model. `answer`, `table`: the text that it reads.
+//! - `bookmark`: the id with which a client continues a call on any node.
+//!
+//! **Invariant:** nothing is kept between requests. Clients neither repeat a call nor show the text of an HTTP error. So only
+//! a missing credential and a broken message are HTTP errors, and all others are answers.
+
+mod answer;
+mod bookmark;
+mod oauth;
+mod protocol;
+mod table;
+mod tools;
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{FromRequest as _, Request, State};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{get, post};
+use futures::{StreamExt as _, stream};
+use http::request::Parts;
+use http::{HeaderMap, StatusCode, header};
+use libra_config::McpMode;
+use libra_front::{Access, POOL, USER, parse_header, statement_tags, wants_reuse};
+use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use crate::Api;
+use crate::extract::JsonBody;
+use crate::layers::authenticate::RequestCredentials;
+use crate::problem::Problem;
+use crate::routes::unbuffered;
+use answer::Answer;
+use bookmark::Bookmark;
+use oauth::{MCP_PATH, RESOURCE_METADATA_PATH};
+use protocol::{Envelope, Message, Method};
+use tools::{Call, Started, WAIT};
+
+const EVENT_STREAM: &str = "text/event-stream";
+/// Pause before a credential is checked again because no leader was known.
+const RETRY_EVERY: Duration = Duration::from_millis(50);
+
+pub(crate) fn routes() -> Router<Api> {
+    Router::new()
+        .route(MCP_PATH, post(receive).get(resume))
+        .route(RESOURCE_METADATA_PATH, get(oauth::document))
+}
+
+/// Answers one JSON-RPC message.
+async fn receive(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let arrival = Instant::now();
+    let (mut parts, body) = request.into_parts();
+    let (access, caller) = authenticate(&api, &parts, arrival, Access::caller).await?;
+    let headers = parts.headers.clone();
+    if let Ok(caller) = &caller {
+        parts.extensions.insert(caller.clone());
+    }
+    let body = JsonBody::<Message>::from_request(Request::from_parts(parts, body), &api).await;
+    let message = match body {
+        Ok(body) => body.value,
+        Err(problem) => {
+            access.record_error(problem.error());
+            return Ok(protocol::unreadable(problem.error()));
+        }
+    };
+    let (envelope, method) = match message.open(&headers) {
+        Ok(opened) => opened,
+        Err(response) => return Ok(*response),
+    };
+    let call = caller.and_then(|caller| new_call(&api, &access, caller, arrival));
+    let call = call.inspect_err(|error| access.record_error(error));
+    Ok(match (method, call) {
+        (Method::Initialize, _) => envelope.initialized(&message),
+        (Method::Discover, _) => envelope.discovered(),
+        (Method::Ping, _) => envelope.pong(),
+        (Method::ListTools, Ok(call)) => envelope.listed(&call.tools()),
+        (Method::ListTools, Err(error)) => envelope.failed(&Answer::from(error).text),
+        (Method::CallTool, Ok(call)) => call_tool(call, envelope, &message, &headers).await,
+        (Method::CallTool, Err(error)) => envelope.answered(&error.into()),
+    })
+}
+
+async fn call_tool(
+    call: Call,
+    envelope: Envelope,
+    message: &Message,
+    headers: &HeaderMap,
+) -> Response {
+    let starting = async {
+        let agent = Agent {
+            name: message.client_name(headers),
+            pool: parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()),
+            tags: statement_tags(headers),
+            reuse: wants_reuse(headers)?,
+        };
+        call.start(agent, message.tool(), &message.params["arguments"])
+            .await
+    };
+    let takes_events =
+        protocol::text_of(headers, "accept").is_some_and(|it| it.contains(EVENT_STREAM));
+    match Box::pin(starting).await {
+        Ok(Started::Waiting(bookmark, until)) if takes_events => {
+            events(envelope, bookmark, async move {
+                call.wait(bookmark, until).await
+            })
+        }
+        Ok(Started::Waiting(bookmark, until)) => {
+            envelope.answered(&call.wait(bookmark, until).await)
+        }
+        Ok(Started::Done(answer)) => envelope.answered(&answer),
+        Err(error) => envelope.answered(&call.recorded(error).into()),
+    }
+}
+
+/// Continues a call whose event stream was cut, perhaps on another node.
+async fn resume(State(api): State<Api>, parts: Parts) -> Result<Response, Problem> {
+    let arrival = Instant::now();
+    let (access, caller) =
+        authenticate(&api, &parts, arrival, Access::caller_for_statement).await?;
+    // Without this header, the client asks for messages of the server's own. Libra sends none.
+    let Some(event_id) = protocol::text_of(&parts.headers, "last-event-id") else {
+        return Ok((StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "POST")]).into_response());
+    };
+    let (bookmark, request_id) = Bookmark::parse(event_id).ok_or_else(|| {
+        ServiceError::invalid(
+            "Last-Event-ID",
+            event_id,
+            "the id of an event that /mcp has sent",
+        )
+    })?;
+    let call = caller.and_then(|caller| new_call(&api, &access, caller, arrival));
+    Ok(events(
+        Envelope::resumed(request_id, &parts.headers),
+        bookmark,
+        async move {
+            match call {
+                Ok(call) => call.resume(bookmark).await,
+                Err(error) => {
+                    access.record_error(&error);
+                    Answer::unavailable(bookmark, error)
+                }
+            }
+        },
+    ))
+}
+
+/// Finds the caller, and waits for a leader if that needs one. The inner error is for the model.
+///
+/// # Errors
+/// When the endpoint is off, or the credential is missing or not valid.
+async fn authenticate(
+    api: &Api,
+    parts: &Parts,
+    arrival: Instant,
+    caller_of: fn(&Access) -> Result<Caller, ServiceError>,
+) -> Result<(Access, Result<Caller, ServiceError>), Problem> {
+    if api.service().options().config.mcp == McpMode::Off {
+        return Err(Problem::new(
+            ErrorCode::NotFound,
+            "the endpoint for agents is off (libra.mcp)",
+        ));
+    }
+    let mut credentials = RequestCredentials::of(parts);
+    credentials.resource = oauth::audience(api, parts);
+    loop {
+        let access = credentials.access(api).await;
+        match caller_of(&access) {
+            Err(error) if error.code == ErrorCode::NoLeader && arrival.elapsed() < WAIT => {
+                sleep(RETRY_EVERY).await
+            }
+            Err(error) if error.retry_after_seconds.is_none() => {
+                access.record_error(&error);
+                return Err(oauth::challenge(api, parts, error));
+            }
+            caller => {
+                let caller =
+                    caller.and_then(|it| it.on_behalf_of(parse_header(&parts.headers, USER)?));
+                return Ok((access, caller));
+            }
+        }
+    }
+}
+
+fn new_call(
+    api: &Api,
+    access: &Access,
+    caller: Caller,
+    arrival: Instant,
+) -> Result<Call, ServiceError> {
+    Ok(Call {
+        _held: access.holder().hold(Limit::Requests, 1)?,
+        service: api.service().clone(),
+        access: access.clone(),
+        caller: caller.with_leader_deadline(arrival + WAIT),
+        arrival,
+    })
+}
+
+/// Sends the bookmark at once, and the answer when it is there.
+fn events(
+    envelope: Envelope,
+    bookmark: Bookmark,
+    answer: impl Future<Output = Answer> + Send + 'static,
+) -> Response {
+    let data = if envelope.takes_empty_events() {
+        "data: \n"
+    } else {
+        ""
+    };
+    let first = format!(
+        "id: {}\nretry: 500\n{data}\n",
+        bookmark.event_id(&envelope.id)
+    );
+    let last = async move {
+        let result: Value = envelope.tool_result(&answer.await);
+        format!("data: {result}\n\n")
+    };
+    let body = stream::once(ready(first))
+        .chain(stream::once(last))
+        .map(Ok::<_, Infallible>);
+    unbuffered(
+        (
+            [(header::CONTENT_TYPE, EVENT_STREAM)],
+            Body::from_stream(body),
+        )
+            .into_response(),
+    )
+}

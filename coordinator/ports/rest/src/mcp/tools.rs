@@ -1,0 +1,324 @@
+//! The six tools: reads their arguments, and calls the service.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use libra_front::Access;
+use libra_proto::types::JobId;
+use libra_service::clock::now_ms;
+use libra_service::{
+    Agent, AgentWork, Allowed, Caller, Held, LIST_TABLES, Service, ServiceError, StatementSnapshot,
+    unreadable,
+};
+use libra_storage::render::RenderOptions;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout_at};
+
+use super::answer::Answer;
+use super::bookmark::{Bookmark, DEFAULT_ROWS, MAX_ROWS};
+use super::table::Table;
+use crate::extract::body::parse;
+
+/// How long a call waits for its statement, from its arrival.
+pub(super) const WAIT: Duration = Duration::from_secs(4);
+/// `openai-agents` gives a call up after this time.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to read the state of the statement after the wait.
+const LAST_READ: Duration = Duration::from_millis(500);
+/// Proxies, and the clients for JavaScript, give up after 50 or 60 s.
+const MAX_WAIT_SECONDS: u64 = 45;
+/// Of the list of tables: catalog, schema, name, type and comment. The other columns are always empty.
+const COLUMNS_OF_TABLES: usize = 5;
+
+/// The arguments of all tools. `tools.json` says which a tool takes.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Arguments {
+    sql: Option<String>,
+    parameters: Option<Value>,
+    again: Option<Value>,
+    job_id: Option<Value>,
+    offset: Option<u64>,
+    rows: Option<u64>,
+    wait_seconds: Option<u64>,
+    schema: Option<String>,
+    like: Option<String>,
+    table: Option<String>,
+}
+
+impl Arguments {
+    fn parse(tool: &str, given: &Value) -> Result<Self, ServiceError> {
+        let tools = all_tools();
+        let Some(described) = tools.iter().find(|it| it["name"] == tool) else {
+            let names: Vec<&str> = tools.iter().filter_map(|it| it["name"].as_str()).collect();
+            return Err(ServiceError::invalid("name", tool, Allowed::one_of(&names)));
+        };
+        let known = keys_of(&described["inputSchema"]["properties"]);
+        if let Some(unknown) = keys_of(given).into_iter().find(|it| !known.contains(it)) {
+            return Err(ServiceError::invalid(
+                "argument",
+                unknown,
+                Allowed::one_of(&known),
+            ));
+        }
+        let text = if given.is_null() {
+            json!({}).to_string()
+        } else {
+            given.to_string()
+        };
+        parse(text.as_bytes())
+            .map(|it| it.value)
+            .map_err(|it| it.error().clone())
+    }
+
+    fn into_work(self, tool: &str) -> Result<AgentWork, ServiceError> {
+        let Self {
+            sql,
+            parameters,
+            schema,
+            like,
+            ..
+        } = self;
+        Ok(match tool {
+            "tables" => AgentWork::Tables { schema, like },
+            "describe" => AgentWork::Describe {
+                table: required("table", self.table)?,
+            },
+            "execute" => {
+                // Some models fill in every argument.
+                let again = self.again.filter(|it| *it != "" && *it != false);
+                let again = again.map(|it| job_id("again", Some(it))).transpose()?;
+                AgentWork::Execute {
+                    sql: required("sql", sql)?,
+                    parameters,
+                    again,
+                }
+            }
+            _ => AgentWork::Query {
+                sql: required("sql", sql)?,
+                parameters,
+            },
+        })
+    }
+}
+
+/// How far a call has come before its response begins.
+pub(super) enum Started {
+    Done(Answer),
+    /// The statement is committed. The call waits for it until this time.
+    Waiting(Bookmark, Instant),
+}
+
+/// An authenticated request.
+pub(super) struct Call {
+    pub(super) service: Service,
+    pub(super) access: Access,
+    pub(super) caller: Caller,
+    pub(super) arrival: Instant,
+    /// Counts the request until its answer is sent.
+    pub(super) _held: Held,
+}
+
+impl Call {
+    /// The descriptions of the tools that the caller may use.
+    pub(super) fn tools(&self) -> Vec<Value> {
+        let mut tools = all_tools();
+        tools.retain(|it| {
+            it["name"] != "execute" || self.service.may_agent_write(&self.caller).is_ok()
+        });
+        tools
+    }
+
+    pub(super) async fn start(
+        &self,
+        agent: Agent,
+        tool: &str,
+        arguments: &Value,
+    ) -> Result<Started, ServiceError> {
+        let arguments = Arguments::parse(tool, arguments)?;
+        let rows = within(
+            "rows",
+            arguments.rows.unwrap_or(DEFAULT_ROWS),
+            &(1..=MAX_ROWS),
+        )?;
+        let seconds = within(
+            "waitSeconds",
+            arguments.wait_seconds.unwrap_or(WAIT.as_secs()),
+            &(0..=MAX_WAIT_SECONDS),
+        )?;
+        let offset = arguments.offset.unwrap_or_default();
+        let (job, is_replay) = match tool {
+            "cancel" => {
+                return self
+                    .cancel(job_id("jobId", arguments.job_id)?)
+                    .await
+                    .map(Started::Done);
+            }
+            "result" => (job_id("jobId", arguments.job_id)?, false),
+            _ => {
+                let submitted = self
+                    .service
+                    .submit_for_agent(&self.caller, agent, arguments.into_work(tool)?)
+                    .await?;
+                (submitted.statement.job(), submitted.replayed)
+            }
+        };
+        Ok(Started::Waiting(
+            Bookmark {
+                job,
+                offset,
+                rows,
+                is_replay,
+            },
+            self.arrival + Duration::from_secs(seconds),
+        ))
+    }
+
+    /// Answers when the statement has ended, or at `until`.
+    pub(super) async fn wait(&self, bookmark: Bookmark, until: Instant) -> Answer {
+        self.answer(bookmark, |_| until).await
+    }
+
+    /// Like [`Self::wait`], for a call that has begun in another request.
+    pub(super) async fn resume(&self, bookmark: Bookmark) -> Answer {
+        let until = |statement: &StatementSnapshot| {
+            let age =
+                Duration::from_millis(now_ms().saturating_sub(statement.record.submitted_at_ms));
+            // The client's timeout runs from the call that has submitted the statement.
+            if age < CLIENT_TIMEOUT {
+                Instant::now() + WAIT.saturating_sub(age)
+            } else {
+                self.arrival + WAIT
+            }
+        };
+        self.answer(bookmark, until).await
+    }
+
+    /// Passes an error to the audit log and the metrics.
+    pub(super) fn recorded(&self, error: ServiceError) -> ServiceError {
+        self.access.record_error(&error);
+        if let Some(cause) = &error.cause {
+            tracing::error!(cause, "a call of an agent failed");
+        }
+        error
+    }
+
+    async fn answer(
+        &self,
+        bookmark: Bookmark,
+        until: impl FnOnce(&StatementSnapshot) -> Instant,
+    ) -> Answer {
+        let answering = Box::pin(async {
+            let statement = self
+                .service
+                .statement_of_agent(&self.caller, bookmark.job)
+                .await?;
+            let until = until(&statement);
+            let statement = self.until_ended(statement, until).await?;
+            let table = self.read_rows(&statement, bookmark).await?;
+            Ok(Answer::of_statement(&statement, bookmark, table))
+        });
+        let answered = self.access.run_while_valid(true, answering).await.flatten();
+        answered.unwrap_or_else(|error| Answer::unavailable(bookmark, self.recorded(error)))
+    }
+
+    /// Returns the last known state if no leader confirms a later one in time.
+    async fn until_ended(
+        &self,
+        known: StatementSnapshot,
+        until: Instant,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        if known.has_ended() {
+            return Ok(known);
+        }
+        let waiting = self
+            .service
+            .await_statement(&self.caller, known.job(), None, until);
+        timeout_at(until + LAST_READ, waiting)
+            .await
+            .unwrap_or(Ok(known))
+    }
+
+    /// `None` if the statement has no result table, or none yet.
+    async fn read_rows(
+        &self,
+        statement: &StatementSnapshot,
+        bookmark: Bookmark,
+    ) -> Result<Option<Table>, ServiceError> {
+        let Some(mut summary) = statement
+            .result_summary()?
+            .filter(|it| !it.schema.is_empty())
+        else {
+            return Ok(None);
+        };
+        within("offset", bookmark.offset, &(0..=summary.row_count))?;
+        let Some(reader) = self
+            .service
+            .open_result(&self.caller, statement)
+            .await?
+            .reader
+        else {
+            return Ok(None);
+        };
+        let page = reader
+            .page(bookmark.offset, bookmark.rows, RenderOptions::default())
+            .await;
+        let page = page.map_err(|error| unreadable(bookmark.job, error))?;
+        if statement.record.code.starts_with(LIST_TABLES) {
+            summary.schema.truncate(COLUMNS_OF_TABLES);
+        }
+        Table::new(&summary, page.rows.get())
+            .map(Some)
+            .map_err(ServiceError::internal)
+    }
+
+    async fn cancel(&self, job: JobId) -> Result<Answer, ServiceError> {
+        let before = self.service.statement_of_agent(&self.caller, job).await?;
+        let cancelled = self.service.cancel(&self.caller, job, None).await?;
+        let after = self.until_ended(cancelled, self.arrival + WAIT).await?;
+        Ok(Answer::of_cancel(before.has_ended(), &after))
+    }
+}
+
+fn all_tools() -> Vec<Value> {
+    serde_json::from_str(include_str!("tools.json")).unwrap_or_default()
+}
+
+fn keys_of(object: &Value) -> Vec<&str> {
+    object
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(key, _)| key.as_str())
+        .collect()
+}
+
+fn required<T>(name: &str, value: Option<T>) -> Result<T, ServiceError> {
+    value.ok_or_else(|| {
+        ServiceError::invalid(name, "(missing)", "a value: this argument is required")
+    })
+}
+
+fn job_id(name: &str, value: Option<Value>) -> Result<JobId, ServiceError> {
+    let value = required(name, value)?;
+    let job = value.as_str().and_then(|it| it.parse().ok());
+    job.ok_or_else(|| {
+        ServiceError::invalid(
+            name,
+            value.to_string(),
+            "the id in an earlier answer, such as \"job-17\"",
+        )
+    })
+}
+
+fn within(name: &str, value: u64, range: &RangeInclusive<u64>) -> Result<u64, ServiceError> {
+    if range.contains(&value) {
+        return Ok(value);
+    }
+    Err(ServiceError::invalid(
+        name,
+        value.to_string(),
+        format!("{} to {}", range.start(), range.end()),
+    ))
+}

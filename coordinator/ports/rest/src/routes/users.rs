@@ -1,0 +1,146 @@
+//! `/users`.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use libra_api::{HandOverRequest, HandedOver, User, UserChange, UserList};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::{Head, OLD_NODE, mark_if_stale};
+use crate::Api;
+use crate::extract::{JsonBody, NoBody, UserPath};
+use crate::problem::Problem;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get))
+        .routes(routes!(disable))
+        .routes(routes!(enable))
+        .routes(routes!(hand_over))
+}
+
+/// Lists the users.
+#[utoipa::path(get, path = "/api/v1/users", operation_id = "listUsers", tag = "users",
+    params(
+        ("stale" = Option<bool>, Query, description = super::STALE),
+    ),
+    responses(
+        (status = 200, description = "The users", body = UserList),
+        (status = 409, description = OLD_NODE),
+    ))]
+pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
+    let mut query = head.read_query(&[]);
+    let stale = query.flag("stale");
+    query.finish()?;
+    let caller = head.caller(&api).with_stale_reads(stale);
+    let users = api.service().users(&caller).await?;
+    let answer = UserList {
+        users: users.into_iter().map(Into::into).collect(),
+    };
+    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+}
+
+/// Shows a user. Plain users see only themselves.
+#[utoipa::path(get, path = "/api/v1/users/{user}", operation_id = "getUser", tag = "users",
+    params(
+        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("stale" = Option<bool>, Query, description = super::STALE),
+    ),
+    responses(
+        (status = 200, description = "The user", body = User),
+        (status = 404, description = "No such user"),
+        (status = 409, description = OLD_NODE),
+    ))]
+pub(crate) async fn get(
+    State(api): State<Api>,
+    UserPath(user): UserPath,
+    head: Head,
+) -> Result<Response, Problem> {
+    let mut query = head.read_query(&[]);
+    let stale = query.flag("stale");
+    query.finish()?;
+    let caller = head.caller(&api).with_stale_reads(stale);
+    let details = api.service().user(&caller, user.as_str()).await?;
+    let answer = User::from(details.user.unwrap_or_default());
+    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+}
+
+/// Locks a user out on all ports, and ends their sessions, statements and batches.
+#[utoipa::path(post, path = "/api/v1/users/{user}/disable", operation_id = "disableUser", tag = "users",
+    params(
+        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("force" = Option<bool>, Query, description = "Also accept a user whom Libra has never seen"),
+    ),
+    responses(
+        (status = 200, description = "The user is disabled", body = UserChange),
+        (status = 404, description = "No such user"),
+        (status = 409, description = "The user is the caller, or a node is too old"),
+    ))]
+pub(crate) async fn disable(
+    State(api): State<Api>,
+    UserPath(user): UserPath,
+    head: Head,
+    _: NoBody,
+) -> Result<Json<UserChange>, Problem> {
+    let mut query = head.query(&["force"]);
+    let force = query.flag("force");
+    query.finish()?;
+    let outcome = api
+        .service()
+        .disable_user(&head.caller(&api), user.as_str(), force)
+        .await?;
+    Ok(Json(outcome.into()))
+}
+
+/// Lets a disabled user in again, with the tokens that they had.
+#[utoipa::path(post, path = "/api/v1/users/{user}/enable", operation_id = "enableUser", tag = "users",
+    params(
+        ("user" = String, Path, description = "The user's name", example = "ann"),
+    ),
+    responses(
+        (status = 200, description = "The user is enabled", body = UserChange),
+        (status = 404, description = "No such user"),
+        (status = 409, description = OLD_NODE),
+    ))]
+pub(crate) async fn enable(
+    State(api): State<Api>,
+    UserPath(user): UserPath,
+    head: Head,
+    _: NoBody,
+) -> Result<Json<UserChange>, Problem> {
+    head.query(&[]).finish()?;
+    let outcome = api
+        .service()
+        .enable_user(&head.caller(&api), user.as_str())
+        .await?;
+    Ok(Json(outcome.into()))
+}
+
+/// Gives all that a user owns to another one. After a timeout or after `failures`, repeat the request.
+#[utoipa::path(post, path = "/api/v1/users/{user}/hand-over", operation_id = "handOver", tag = "users",
+    params(
+        ("user" = String, Path, description = "The user's name", example = "ann"),
+    ),
+    request_body = HandOverRequest,
+    responses(
+        (status = 200, description = "What was handed over, and what was not", body = HandedOver),
+    ))]
+pub(crate) async fn hand_over(
+    State(api): State<Api>,
+    UserPath(user): UserPath,
+    head: Head,
+    body: JsonBody<HandOverRequest>,
+) -> Result<Json<HandedOver>, Problem> {
+    head.query(&[]).finish()?;
+    let outcome = api
+        .service()
+        .hand_over(&head.patient_caller(&api), user.as_str(), &body.value.to)
+        .await?;
+    Ok(Json(HandedOver {
+        objects: outcome.objects,
+        warnings: outcome.warnings,
+        failures: outcome.failures,
+    }))
+}

@@ -1,0 +1,234 @@
+//! Use cases: what may this user do, and who may read this table?
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use libra_actors::spark::GrantMessage;
+use libra_api::{Reason, RightsOfUser};
+use libra_proto::registry::{Grant, GrantRecord, ObjectKind, Right};
+use libra_proto::types::{EVERYONE, Naming};
+
+use super::reasons::{Sources, gives};
+use crate::auth::rights::owners_of;
+use crate::caller::forbidden;
+use crate::{Caller, Service, ServiceError};
+
+const NO_OWNERS: &str =
+    "No Spark server tells the owners now, so rights by ownership are missing here";
+
+/// A question about the rights of one user.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RightsQuestion<'a> {
+    pub user: &'a str,
+    /// `None` = all rights. Each right but `CODE` needs an object.
+    pub right: Option<&'a str>,
+    /// A name that begins with its catalog, or a path. `None` = all objects.
+    pub object: Option<&'a str>,
+    /// Without an object, Spark must read all catalogs to find what the user owns. True leaves that out.
+    pub skips_search: bool,
+}
+
+/// Who may do what with a table, a schema or a catalog.
+#[derive(Debug, Clone)]
+pub struct ObjectRights {
+    /// Only its kind and its name count.
+    pub object: Grant,
+    /// `None` if no Spark server has answered. Then the owners are missing too.
+    pub exists: Option<bool>,
+    /// The owners of the object and of its schema, each as a grant of `OWN`.
+    pub owners: Vec<Grant>,
+    /// The grants on the object, and on its schema and catalog.
+    pub grants: Vec<GrantRecord>,
+    /// The users who may read it, by name. Disabled users are left out.
+    pub readers: Vec<(String, Vec<Reason>)>,
+    /// False if `grants` and `readers` have only what concerns the caller.
+    pub is_complete: bool,
+    /// Whether the caller may grant and revoke rights on it.
+    pub may_manage: bool,
+}
+
+impl Service {
+    /// Says what a user may do, and why.
+    ///
+    /// # Errors
+    /// When the question is not valid, or there is no leader. When a plain user asks about another one, and does not own
+    /// the object.
+    pub async fn rights_of_user(
+        &self,
+        caller: &Caller,
+        question: RightsQuestion<'_>,
+    ) -> Result<RightsOfUser, ServiceError> {
+        let user = question.user.strip_prefix("user:").unwrap_or(question.user);
+        let object = object_of(&question)?;
+        let right = question.right.and(object.as_ref()).map(Grant::right);
+        self.catch_up(caller).await?;
+        let (owners, mut warnings) = match &object {
+            Some(object) => self.owners_or_warning(object).await,
+            None if question.skips_search || !caller.sees(user) => Default::default(),
+            None => self.owned_or_warnings(caller, user).await,
+        };
+        if !caller.sees(user)
+            && !object
+                .as_ref()
+                .is_some_and(|it| self.may_manage(caller, it, &owners))
+        {
+            return Err(forbidden(format!(
+                "`{}` may not see the rights of `{user}`. Admins and viewers may, and owners for their object",
+                caller.user()
+            )));
+        }
+        let access = match user == caller.user().as_str() {
+            true => self.statement_access(caller),
+            false => self.access_of(user),
+        };
+        let grants = self.granted(|it| {
+            it.applies_to_user(user, &access.groups) && gives(it, right, object.as_ref())
+        });
+        let grants = grants.into_iter().filter_map(|it| it.grant).collect();
+        let reasons = Sources::new(self.rights_are_on(), owners, grants).reasons(user, &access);
+        let is_disabled = self.view(|registry| registry.is_disabled(user));
+        let is_certain = warnings.is_empty() || !reasons.is_empty() || is_disabled;
+        warnings.extend(
+            self.doubt_about(user)
+                .filter(|_| user != caller.user().as_str()),
+        );
+        Ok(RightsOfUser {
+            user: user.to_owned(),
+            allowed: (right.is_some() && is_certain).then_some(!reasons.is_empty() && !is_disabled),
+            reasons,
+            warnings,
+        })
+    }
+
+    /// Says who owns an object, and who may read it. `name` is as in SQL after `ON`.
+    ///
+    /// # Errors
+    /// When the name is not valid, or there is no leader.
+    pub async fn rights_on_object(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<ObjectRights, ServiceError> {
+        let object = Grant::parse(Right::Select.label(), name, EVERYONE, Naming::Sql)
+            .map_err(|error| ServiceError::invalid("name", name, error.allowed))?;
+        self.catch_up(caller).await?;
+        let in_catalog = self.catalog_object(&object).await;
+        let owners = owners_of(in_catalog.as_ref());
+        let may_manage = self.may_manage(caller, &object, &owners);
+        let is_complete = may_manage || caller.sees_only().is_none();
+        let own_name = caller.user().as_str();
+        let grants = self.granted(|it| {
+            gives(it, None, Some(&object))
+                && (is_complete || it.applies_to_user(own_name, caller.groups()))
+        });
+        let to_read = grants.iter().filter_map(|it| it.grant.clone());
+        let to_read = to_read.filter(|it| gives(it, Some(Right::Select), None));
+        let sources = Sources::new(self.rights_are_on(), owners.clone(), to_read.collect());
+        let mut readers = match is_complete {
+            true => self.reasons_of_all_users(&sources),
+            false => vec![(
+                own_name.to_owned(),
+                sources.reasons(own_name, &self.statement_access(caller)),
+            )],
+        };
+        readers.retain(|(_, reasons)| !reasons.is_empty());
+        Ok(ObjectRights {
+            object,
+            exists: in_catalog.map(|it| it.exists),
+            owners,
+            grants,
+            readers,
+            is_complete,
+            may_manage,
+        })
+    }
+
+    /// Says why a user can use no right. `None` for a known user who is not disabled.
+    pub(super) fn doubt_about(&self, user: &str) -> Option<String> {
+        if self.view(|registry| registry.is_disabled(user)) {
+            return Some(format!("{user} is disabled, and can use no right"));
+        }
+        let to = user.to_owned();
+        self.principals().doubt(&Grant {
+            to,
+            ..Grant::default()
+        })
+    }
+
+    pub(super) fn granted(&self, is_wanted: impl Fn(&Grant) -> bool) -> Vec<GrantRecord> {
+        self.view(|registry| {
+            let granted = registry.grants().filter(|it| !it.is_missing);
+            granted
+                .filter(|it| it.grant.as_ref().is_some_and(&is_wanted))
+                .cloned()
+                .collect()
+        })
+    }
+
+    fn reasons_of_all_users(&self, sources: &Sources) -> Vec<(String, Vec<Reason>)> {
+        let users: BTreeSet<String> = self.view(|registry| {
+            let users = registry
+                .users()
+                .map(|it| &it.user)
+                .chain(sources.named_users());
+            users
+                .filter(|it| !registry.is_disabled(it))
+                .cloned()
+                .collect()
+        });
+        let with_reasons = users.into_iter().map(|user| {
+            let reasons = sources.reasons(&user, &self.access_of(&user));
+            (user, reasons)
+        });
+        with_reasons.collect()
+    }
+
+    async fn owners_or_warning(&self, object: &Grant) -> (Vec<Grant>, Vec<String>) {
+        let in_catalog = self.catalog_object(object).await;
+        let has_owner = matches!(object.kind(), ObjectKind::Table | ObjectKind::Schema);
+        let warning = (has_owner && in_catalog.is_none()).then(|| NO_OWNERS.to_owned());
+        (
+            owners_of(in_catalog.as_ref()),
+            warning.into_iter().collect(),
+        )
+    }
+
+    async fn owned_or_warnings(&self, caller: &Caller, user: &str) -> (Vec<Grant>, Vec<String>) {
+        // A search takes no slot, so it shares the limit of other queries of the catalog.
+        let Ok(_permit) = self.inner.name_queries.try_acquire() else {
+            return (Vec::new(), vec![NO_OWNERS.to_owned()]);
+        };
+        let servers = self.server_for_each_catalog().await;
+        let answers = join_all(servers.iter().map(|it| it.owned_objects(user))).await;
+        let (mut owned, mut warnings) = (Vec::new(), self.unreached_catalogs(&servers));
+        for answer in answers {
+            let Ok(Some(answer)) = answer else {
+                warnings.push("A Spark server has not searched its catalogs in time".to_owned());
+                continue;
+            };
+            owned.extend(answer.objects.iter().filter_map(GrantMessage::to_grant));
+            warnings.extend(answer.problems);
+        }
+        // The details name servers and tables that a user may not see.
+        if !warnings.is_empty() && caller.may_observe().is_err() {
+            warnings = vec!["Spark cannot read the owners of some objects".to_owned()];
+        }
+        owned.sort_by(|a, b| a.name.cmp(&b.name));
+        owned.dedup();
+        (owned, warnings)
+    }
+}
+
+/// The right and the object of a question. `None` if it is about all objects.
+fn object_of(question: &RightsQuestion<'_>) -> Result<Option<Grant>, ServiceError> {
+    let object = question.object.unwrap_or_default();
+    let parsed = match question.right {
+        Some(right) => Grant::parse(right, object, EVERYONE, Naming::Full),
+        None if object.is_empty() => return Ok(None),
+        None => Grant::parse_object(object, Naming::Full),
+    };
+    parsed.map(Some).map_err(|error| {
+        let value = question.right.filter(|_| error.field == "right");
+        ServiceError::invalid(error.field, value.unwrap_or(object), error.allowed)
+    })
+}

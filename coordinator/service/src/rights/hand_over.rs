@@ -1,0 +1,199 @@
+//! Use case: give all that a user owns to another user.
+//!
+//! Owners are in Spark's catalogs, so the plug-in's statement `REASSIGN OWNED` does the work.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use libra_actors::spark::{Client, SparkError};
+use libra_proto::registry::{Grant, GrantChange, Right};
+use libra_proto::sql::quoted;
+use libra_proto::types::{EVERYONE, UserName};
+use libra_storage::texts;
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::{Caller, Service, ServiceError};
+
+/// How long one server may take. It waits for the lock of each table.
+const TIME_LIMIT: Duration = Duration::from_secs(600);
+
+/// What a hand-over has done.
+#[derive(Debug, Clone, Default)]
+pub struct HandOver {
+    /// The schemas, tables, views and grants of `OWN` that the new owner has got.
+    pub objects: Vec<String>,
+    /// Sentences about views that do not work with the new owner's rights, and about idle server groups.
+    pub warnings: Vec<String>,
+    /// Sentences about what the old owner may still own.
+    pub failures: Vec<String>,
+}
+
+impl HandOver {
+    /// Adds a row of the result of `REASSIGN OWNED`.
+    fn add(&mut self, row: String) {
+        if let Some(warning) = row.strip_prefix("Warning: ") {
+            self.warnings.push(warning.to_owned());
+        } else if let Some(failure) = row.strip_prefix("Not handed over: ") {
+            self.failures.push(failure.to_owned());
+        } else {
+            self.objects.push(row);
+        }
+    }
+}
+
+impl Service {
+    /// Gives the schemas, tables and views of `from` to `to`, and also the grants of `OWN`. A second call does what the
+    /// first one has left.
+    ///
+    /// # Errors
+    /// When the caller is no administrator, `to` is unknown or disabled, or there is no leader.
+    pub async fn hand_over(
+        &self,
+        caller: &Caller,
+        from: &str,
+        to: &str,
+    ) -> Result<HandOver, ServiceError> {
+        caller.may_administer()?;
+        self.catch_up(caller).await?;
+        self.check_hand_over(from, to)?;
+        let owned = self.granted(|it| it.right() == Right::Own && it.to == from);
+        let old: Vec<Grant> = owned.into_iter().filter_map(|it| it.grant).collect();
+        // Both users have these grants while Spark judges the views.
+        if !old.is_empty() {
+            let new = old.iter().map(|it| Grant {
+                to: to.to_owned(),
+                ..it.clone()
+            });
+            self.propose_grants(caller, new.collect(), GrantChange::Grant)
+                .await?;
+        }
+        // Spark's changes stay if the caller goes away before the second line is written.
+        self.audit_action(
+            caller,
+            "hand-over-started",
+            [("from", json!(from)), ("to", json!(to))],
+        );
+        let mut outcome = self.reassign_in_all_catalogs(caller, from, to).await;
+        outcome.objects.extend(
+            old.iter()
+                .map(|it| format!("the grant OWN ON {}", it.object())),
+        );
+        let fields = [
+            ("from", json!(from)),
+            ("to", json!(to)),
+            ("objects", json!(outcome.objects)),
+        ];
+        self.audit_action(caller, "handed-over", fields);
+        if old.is_empty() {
+            return Ok(outcome);
+        }
+        if outcome.failures.is_empty() {
+            self.propose_grants(&self.with_new_deadline(caller), old, GrantChange::Revoke)
+                .await?;
+        } else {
+            let kept = format!(
+                "{from} also keeps the grants of OWN until all is handed over, because views may need them"
+            );
+            outcome.failures.push(kept);
+        }
+        Ok(outcome)
+    }
+
+    fn check_hand_over(&self, from: &str, to: &str) -> Result<(), ServiceError> {
+        for (field, name) in [("user", from), ("to", to)] {
+            if name.parse::<UserName>().is_err() || name == EVERYONE {
+                return Err(ServiceError::invalid(field, name, "the name of a user"));
+            }
+        }
+        let same = (from == to).then(|| "it is the old owner".to_owned());
+        match same.or_else(|| self.doubt_about(to)) {
+            Some(why) => Err(ServiceError::invalid(
+                "to",
+                to,
+                format!("another user who can log in, but {why}"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    async fn reassign_in_all_catalogs(&self, caller: &Caller, from: &str, to: &str) -> HandOver {
+        let sql = format!("REASSIGN OWNED BY {} TO {}", quoted(from), quoted(to));
+        let servers = self.server_for_each_catalog().await;
+        let mut outcome = HandOver::default();
+        for unreached in self.unreached_catalogs(&servers) {
+            outcome.failures.push(format!(
+                "{unreached}. Repeat this later, or run in SQL: {sql}"
+            ));
+        }
+        if !servers.is_empty() {
+            outcome.warnings = self.view(|registry| {
+                let idle = registry.server_group_names().filter(|it| registry.is_elastic(it) && registry.launched_in(it).next().is_none());
+                idle.map(|it| format!("The group {it} has no server now. If it has a catalog of its own, run there: {sql}")).collect()
+            });
+        }
+        for server in &servers {
+            match self.run_command(caller, server, &sql).await {
+                Ok(rows) => rows.into_iter().for_each(|row| outcome.add(row)),
+                Err(error) => outcome.failures.push(error.to_string()),
+            }
+        }
+        outcome
+    }
+
+    async fn run_command(
+        &self,
+        caller: &Caller,
+        server: &Client,
+        sql: &str,
+    ) -> Result<Vec<String>, SparkError> {
+        let incarnation = server
+            .open(&Uuid::new_v4().to_string(), &BTreeMap::new())
+            .await?;
+        let (session, access) = (server.session(&incarnation), self.statement_access(caller));
+        let rows = session
+            .catalog(caller.user().as_str(), &access, sql, TIME_LIMIT)
+            .await;
+        if let Err(error) = session.release_session().await {
+            tracing::debug!(%error, "cannot release a Spark session; Spark ends it by itself");
+        }
+        Ok(texts(&rows?, 0))
+    }
+
+    /// Shared servers whose plug-in knows owners. No two of them are known to have the same tables.
+    pub(super) async fn server_for_each_catalog(&self) -> Vec<Client> {
+        let mut servers = Vec::new();
+        for server in self.working_servers() {
+            if !self.has_tables_of(&servers, server.endpoint().name())
+                && server.changes_owners().await.unwrap_or(false)
+            {
+                servers.push(server);
+            }
+        }
+        servers
+    }
+
+    /// Sentences about the tables that none of these servers may have.
+    pub(super) fn unreached_catalogs(&self, servers: &[Client]) -> Vec<String> {
+        let names = self.inner.options.endpoints.names();
+        if names.is_empty() {
+            return vec!["No shared Spark server runs, and only Spark knows the owners".to_owned()];
+        }
+        let unreached = names
+            .iter()
+            .filter(|name| !self.has_tables_of(servers, name));
+        let sentence = |name| {
+            format!(
+                "The tables of {name} were not searched: it is down, or has no plug-in of this version"
+            )
+        };
+        unreached.map(sentence).collect()
+    }
+
+    fn has_tables_of(&self, servers: &[Client], other: &str) -> bool {
+        let endpoints = &self.inner.options.endpoints;
+        let catalog = endpoints.catalog(other);
+        let mut names = servers.iter().map(|it| it.endpoint().name());
+        names.any(|name| name == other || (catalog.is_some() && endpoints.catalog(name) == catalog))
+    }
+}

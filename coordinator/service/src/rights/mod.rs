@@ -1,0 +1,6 @@
+//! Who may do what and why, and the hand-over of all that a user owns. `auth/rights.rs` grants and revokes.
+
+pub(crate) mod explain;
+pub(crate) mod hand_over;
+mod reasons;
+pub(crate) mod refusals;

@@ -1,0 +1,85 @@
+//! Use case: how each Spark server is now.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use libra_actors::spark::Cores;
+use libra_proto::admin::{Server, ServerGroup};
+use libra_raft::registry::Registry;
+
+use crate::{Caller, Service, ServiceError};
+
+/// A Spark server, with what the overview shows of it.
+#[derive(Debug, Clone)]
+pub struct SparkServer {
+    pub server: Server,
+    pub group: String,
+    pub slots: u32,
+    /// `None` if neither the plug-in nor a session has told it.
+    pub version: Option<String>,
+    /// As of the last checkup. `None` if the server's plug-in has not told them.
+    pub cores: Option<Cores>,
+}
+
+/// What the plug-in of a server says about it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ServerReport {
+    version: Option<String>,
+    cores: Option<Cores>,
+}
+
+impl Service {
+    /// Returns the servers of all groups. Does not wait for Spark.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
+    pub async fn spark_servers(&self, caller: &Caller) -> Result<Vec<SparkServer>, ServiceError> {
+        let groups = self.server_groups(caller).await?;
+        let reports = self.inner.checkups.server_reports();
+        let mut all = Vec::new();
+        for ServerGroup { name, servers, .. } in groups {
+            for server in servers {
+                all.extend(self.view(|registry| {
+                    let endpoint = registry.server(&server.id)?.endpoint();
+                    let report = reports.get(&endpoint).cloned().unwrap_or_default();
+                    Some(SparkServer {
+                        group: name.clone(),
+                        slots: registry.slots_of(&endpoint),
+                        version: report
+                            .version
+                            .or_else(|| version_of_sessions(registry, &endpoint)),
+                        cores: report.cores.filter(|_| !server.unreachable),
+                        server,
+                    })
+                }));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Asks the plug-ins of all working servers. The keys are endpoints.
+    pub(crate) async fn ask_servers(&self) -> BTreeMap<String, ServerReport> {
+        let mut servers = self.all_servers();
+        servers.retain(|(name, _)| self.options().endpoints.is_up(name) != Some(false));
+        let reports = servers.into_iter().map(|(name, client)| async move {
+            let (version, cores) = tokio::join!(client.spark_version(), client.cores());
+            (
+                name,
+                ServerReport {
+                    version: version.ok().flatten(),
+                    cores: cores.ok().flatten(),
+                },
+            )
+        });
+        join_all(reports).await.into_iter().collect()
+    }
+}
+
+fn version_of_sessions(registry: &Registry, endpoint: &str) -> Option<String> {
+    let opened = registry
+        .live_sessions_at(endpoint)
+        .filter_map(|it| it.incarnation.as_ref());
+    opened
+        .max_by_key(|it| it.opened_at_ms)
+        .map(|it| it.spark_version.clone())
+}

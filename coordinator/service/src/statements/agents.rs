@@ -1,0 +1,221 @@
+//! Use cases of agents, which call through the Model Context Protocol.
+//!
+//! **Invariant:** no statement leaves state in its session, because all conversations of a user share that session.
+
+use libra_api::SubmitRequest;
+use libra_config::McpMode;
+use libra_proto::registry::StatementSource;
+use libra_proto::sql::{may_add_to_session, only_reads};
+use libra_proto::types::{JobId, MCP_LEVEL};
+use libra_raft::registry::{Registry, SHARED_SESSION};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::caller::forbidden;
+use crate::statements::tags::add_tag;
+use crate::{
+    Caller, Client, ErrorCode, Service, ServiceError, StatementSnapshot, Submission, Submitted,
+    body_hash,
+};
+
+/// The start of the plug-in's statement that lists tables. Its columns are those of JDBC's `getTables`.
+pub const LIST_TABLES: &str = "SHOW JDBC METADATA ";
+/// Agents forget their statements, so each read has a timeout.
+const READ_TIMEOUT_SECONDS: f64 = 600.0;
+
+/// What the configuration of an agent says. Its model cannot change this.
+#[derive(Debug, Clone)]
+pub struct Agent {
+    /// The name of the client program. It becomes a tag.
+    pub name: Option<String>,
+    /// `None` = the user's default pool.
+    pub pool: Option<String>,
+    pub tags: Vec<String>,
+    /// False switches the reuse of results off.
+    pub reuse: Option<bool>,
+}
+
+/// What a model asks for. All but [`Self::Execute`] run as a reader, whatever the credential.
+#[derive(Debug, Clone)]
+pub enum AgentWork {
+    Query {
+        sql: String,
+        parameters: Option<Value>,
+    },
+    /// An equal call gets the first statement, until 10 minutes after its end. `again` names that statement, and so makes
+    /// this another call.
+    Execute {
+        sql: String,
+        parameters: Option<Value>,
+        again: Option<JobId>,
+    },
+    /// `schema` can begin with a catalog. `like` is a pattern of SQL's `LIKE`.
+    Tables {
+        schema: Option<String>,
+        like: Option<String>,
+    },
+    Describe {
+        table: String,
+    },
+}
+
+impl AgentWork {
+    /// The text of the statement, and its parameters.
+    fn into_sql(self) -> (String, Option<Value>) {
+        match self {
+            Self::Query { sql, parameters }
+            | Self::Execute {
+                sql, parameters, ..
+            } => (sql, parameters),
+            Self::Describe { table } => (
+                "DESCRIBE TABLE IDENTIFIER(?)".to_owned(),
+                Some(json!([table])),
+            ),
+            Self::Tables { schema, like } => {
+                let schema = schema.map(|it| it.replace('`', "").replace('_', "\\_"));
+                let mut names = schema.iter().flat_map(|it| it.rsplitn(2, '.'));
+                let (schema, catalog) = (names.next(), names.next());
+                let listing = json!({"what": "tables", "catalog": catalog, "schema": schema, "name": like, "types": []});
+                (format!("{LIST_TABLES}{listing}"), None)
+            }
+        }
+    }
+
+    /// The Idempotency-Key of a write. A model repeats a call whose answer was lost, and knows nothing of keys.
+    fn derived_key(&self, caller: &Caller) -> String {
+        match self {
+            Self::Execute {
+                sql,
+                parameters,
+                again,
+            } if !only_reads(sql) => {
+                let text = sql.trim().trim_end_matches(';').trim_end();
+                let parameters = parameters
+                    .as_ref()
+                    .filter(|it| **it != json!([]) && **it != json!({}));
+                let hash = body_hash(&json!([
+                    caller.user.as_str(),
+                    text,
+                    parameters,
+                    again.map(|it| it.0)
+                ]));
+                format!(
+                    "/mcp\n{:032x}",
+                    hash.first_chunk().map_or(0, |it| u128::from_be_bytes(*it))
+                )
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+impl Service {
+    /// Checks that the caller's agents may change data.
+    ///
+    /// # Errors
+    /// Unless `libra.mcp` is `write`, and the credential allows more than reading.
+    pub fn may_agent_write(&self, caller: &Caller) -> Result<(), ServiceError> {
+        caller.may_run()?;
+        if self.options().config.mcp != McpMode::Write {
+            return Err(forbidden(
+                "agents may only read here. An operator can set libra.mcp to write".to_owned(),
+            ));
+        }
+        if self.statement_access(caller).is_reader {
+            return Err(forbidden("the token is for reading only".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Accepts a statement of an agent.
+    ///
+    /// # Errors
+    /// Like [`Self::submit`] and [`Self::may_agent_write`]. Also for a statement that may change its session, and while
+    /// older nodes are in the cluster.
+    pub async fn submit_for_agent(
+        &self,
+        caller: &Caller,
+        agent: Agent,
+        work: AgentWork,
+    ) -> Result<Submitted, ServiceError> {
+        self.catch_up(caller).await?;
+        if self.view(Registry::feature_level) < MCP_LEVEL {
+            let message = "agents can run statements once all nodes run this version of Libra";
+            return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
+        }
+        let caller = match work {
+            AgentWork::Execute { again, .. } => {
+                self.may_agent_write(caller)?;
+                if let Some(earlier) = again {
+                    self.statement_of_agent(caller, earlier).await?;
+                }
+                caller.clone()
+            }
+            _ => caller.as_reader(),
+        };
+        let idempotency_key = work.derived_key(&caller);
+        let (sql, parameters) = work.into_sql();
+        check_stateless(&sql)?;
+        let group = self.group_for(&caller, agent.pool.as_deref().unwrap_or_default());
+        // In an exclusive group, the session of this name owns the Spark server.
+        let host = if self.is_exclusive(&group) {
+            &format!("mcp-{group}")
+        } else {
+            SHARED_SESSION
+        };
+        let session = Uuid::new_v5(
+            &Uuid::NAMESPACE_URL,
+            format!("/mcp/{group}/{}", caller.only_reads).as_bytes(),
+        );
+        let mut request = SubmitRequest {
+            parameters,
+            pool: agent.pool,
+            tags: agent.tags,
+            reuse: agent.reuse,
+            timeout_seconds: caller.only_reads.then_some(READ_TIMEOUT_SECONDS),
+            ..SubmitRequest::sql(sql)
+        };
+        if let Some(name) = agent.name.filter(|it| !it.is_empty()) {
+            add_tag(&mut request.tags, &name);
+        }
+        let submission = Submission {
+            session: host.parse().map_err(ServiceError::internal)?,
+            request,
+            idempotency_key,
+            body_hash: Vec::new(),
+            source: StatementSource::Mcp,
+            client: Some(Client::Program(session)),
+            trace_context: None,
+        };
+        self.submit(&caller, submission).await
+    }
+
+    /// Reads a statement that an agent of the caller has submitted. So a model that guesses an id neither reads nor cancels
+    /// other work, even with an administrator's token.
+    ///
+    /// # Errors
+    /// When there is no such statement, or no leader.
+    pub async fn statement_of_agent(
+        &self,
+        caller: &Caller,
+        job: JobId,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let statement = self.statement(caller, job, None).await?;
+        if statement.record.source() != StatementSource::Mcp
+            || statement.record.user != caller.user.as_str()
+        {
+            return Err(ServiceError::unknown_statement(job, None).hidden());
+        }
+        Ok(statement)
+    }
+}
+
+/// `ALTER` and `DROP` pass, because the session has nothing that they could change.
+fn check_stateless(sql: &str) -> Result<(), ServiceError> {
+    if !may_add_to_session(sql) {
+        return Ok(());
+    }
+    let allowed = "one statement of Spark SQL that leaves nothing in its session. So no USE, SET, CACHE, CALL, variables, scripts \
+                   or temporary views: write full names, use WITH";
+    Err(ServiceError::invalid("sql", sql, allowed))
+}

@@ -1,0 +1,86 @@
+//! Disables users, and enables them again.
+
+use libra_proto::admin::{ChangeUserResponse, UserWork};
+use libra_proto::registry::{DisableUser, command};
+
+use super::lists::work_of;
+use crate::auth::tokens::user_name_error;
+use crate::{Caller, ErrorCode, Service, ServiceError};
+
+impl Service {
+    /// Locks a user out of all nodes, and ends their sessions, statements and batches. Tokens, groups, grants and tables
+    /// stay. With `force`, Libra need not know the user.
+    ///
+    /// # Errors
+    /// When the user is unknown, built in or the caller, the caller is no admin, a node is too old, or there is no leader.
+    pub async fn disable_user(
+        &self,
+        caller: &Caller,
+        name: &str,
+        force: bool,
+    ) -> Result<ChangeUserResponse, ServiceError> {
+        caller.may_administer()?;
+        if let Some(error) = user_name_error("user", name) {
+            return Err(ServiceError::invalid_fields(vec![error]));
+        }
+        if caller.user().as_str() == name {
+            return Err(ServiceError::new(
+                ErrorCode::OwnAccount,
+                format!("`{name}` is your own user"),
+            ));
+        }
+        self.check_users_level(caller).await?;
+        let (is_known, work) = self.view(|it| (it.user(name).is_some(), work_of(it, name)));
+        // After a typing error, the administrator must not believe that the user is out.
+        if !is_known && !force && work == UserWork::default() {
+            let message = format!(
+                "Libra knows no user `{name}`. The option `force` disables a user who has never been here"
+            );
+            return Err(ServiceError::new(ErrorCode::UserNotFound, message));
+        }
+        let mut outcome = self.set_disabled(caller, name, true).await?;
+        outcome.stopped = outcome.changed.then_some(work);
+        if !self.requires_authentication() {
+            outcome
+                .warnings
+                .push("Authentication is off, so anybody can work under another name.".to_owned());
+        }
+        Ok(outcome)
+    }
+
+    /// Lets a disabled user in again, with the tokens that they had.
+    ///
+    /// # Errors
+    /// When there is no such user, the caller is no admin, a node is too old, or there is no leader.
+    pub async fn enable_user(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<ChangeUserResponse, ServiceError> {
+        caller.may_administer()?;
+        self.user(caller, name).await?;
+        self.set_disabled(caller, name, false).await
+    }
+
+    async fn set_disabled(
+        &self,
+        caller: &Caller,
+        name: &str,
+        disabled: bool,
+    ) -> Result<ChangeUserResponse, ServiceError> {
+        let change = command::Kind::DisableUser(DisableUser {
+            user: name.to_owned(),
+            disabled,
+        });
+        let changed = self.change_on_all_nodes(caller, change).await?;
+        let user = self
+            .user(&caller.clone().with_stale_reads(true), name)
+            .await?
+            .user;
+        Ok(ChangeUserResponse {
+            changed,
+            user,
+            ..ChangeUserResponse::default()
+        })
+    }
+}

@@ -1,0 +1,288 @@
+//! Shows groups, and changes their members.
+
+use std::collections::BTreeMap;
+
+use libra_config::Authentication;
+use libra_proto::admin::{ChangeGroupResponse, ExternalMember, Group};
+use libra_proto::registry::{ChangeGroup, GroupSource, command};
+use libra_proto::types::sorted_names;
+use libra_raft::registry::Registry;
+
+use crate::auth::tokens::{name_error, user_name_error};
+use crate::{Caller, ErrorCode, FieldError, Role, Service, ServiceError};
+
+const MAX_USERS_PER_CALL: usize = 1_000;
+
+/// Groups by their names.
+#[derive(Default)]
+struct Groups(BTreeMap<String, Group>);
+
+impl Groups {
+    fn entry(&mut self, name: &str) -> &mut Group {
+        self.0.entry(name.to_owned()).or_insert_with(|| Group {
+            name: name.to_owned(),
+            ..Group::default()
+        })
+    }
+}
+
+impl Service {
+    /// Returns the groups that have members, or that a grant, a pool or a role names. Sorted by name.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer, a node is too old, or there is no leader.
+    pub async fn groups(&self, caller: &Caller) -> Result<Vec<Group>, ServiceError> {
+        caller.may_observe()?;
+        self.check_users_level(caller).await?;
+        Ok(self
+            .view(|it| self.all_groups(it))
+            .0
+            .into_values()
+            .collect())
+    }
+
+    /// Returns one of [`Self::groups`].
+    ///
+    /// # Errors
+    /// As there, and when there is no such group.
+    pub async fn group(&self, caller: &Caller, name: &str) -> Result<Group, ServiceError> {
+        let group = self
+            .groups(caller)
+            .await?
+            .into_iter()
+            .find(|it| it.name == name);
+        group.ok_or_else(|| {
+            ServiceError::new(
+                ErrorCode::GroupNotFound,
+                format!("Libra knows no group `{name}`"),
+            )
+        })
+    }
+
+    fn all_groups(&self, registry: &Registry) -> Groups {
+        let mut groups = members(registry);
+        for record in registry.grants().filter(|it| !it.is_missing) {
+            if let Some(name) = record
+                .grant
+                .as_ref()
+                .and_then(|it| it.to.strip_prefix("group "))
+            {
+                groups.entry(name).grants += 1;
+            }
+        }
+        for pool in registry.pools().map(|it| self.with_members(it)) {
+            for name in sorted_names(
+                pool.open_to
+                    .iter()
+                    .chain(&pool.default_for)
+                    .flat_map(|it| &it.groups),
+            ) {
+                groups.entry(&name).pools.push(pool.name.clone());
+            }
+        }
+        let security = &self.inner.options.config.security;
+        for (role, members) in [
+            (Role::Viewer, &security.viewers),
+            (Role::Admin, &security.admins),
+        ] {
+            for name in &members.groups {
+                role.label().clone_into(&mut groups.entry(name).role);
+            }
+        }
+        groups
+    }
+
+    /// Adds users to a group. Neither has to exist. It counts for the users' next requests, on all nodes.
+    ///
+    /// # Errors
+    /// When a name is not allowed, the caller is no admin, a node is too old, or there is no leader.
+    pub async fn add_members(
+        &self,
+        caller: &Caller,
+        group: &str,
+        users: &[String],
+    ) -> Result<ChangeGroupResponse, ServiceError> {
+        let change = self.checked_change(caller, group, users).await?;
+        let warnings = [
+            self.warning_about(users, "New to Libra, so check the spelling", |it, user| {
+                it.user(user).is_none()
+            }),
+            self.warning_about(users, "Disabled", Registry::is_disabled),
+            (!self.requires_authentication())
+                .then(|| "Authentication is off, so groups have no effect.".to_owned()),
+        ];
+        self.commit_members(caller, change, warnings.into_iter().flatten().collect())
+            .await
+    }
+
+    /// Removes users from a group. It counts for the users' next requests, on all nodes.
+    ///
+    /// # Errors
+    /// As [`Self::add_members`], and when the caller would be no admin afterwards. [`ErrorCode::ExternalGroup`] if a user
+    /// was last seen with this group from elsewhere. The memberships that Libra keeps have ended even then.
+    pub async fn remove_members(
+        &self,
+        caller: &Caller,
+        group: &str,
+        users: &[String],
+    ) -> Result<ChangeGroupResponse, ServiceError> {
+        let change = self.checked_change(caller, group, users).await?;
+        let own = caller
+            .identity()
+            .filter(|it| users.contains(&it.user.to_string()));
+        if own.is_some_and(|own| self.view(|it| self.present_role(it, own, group)) != Role::Admin) {
+            let message = format!("without the group `{group}` you would be no administrator");
+            return Err(ServiceError::new(ErrorCode::OwnAccount, message));
+        }
+        let external = self.view(|it| external_members(it, &change));
+        let (staying, forgotten): (Vec<_>, Vec<_>) = external
+            .into_iter()
+            .partition(|(_, source)| self.is_in_use(*source));
+        let warning = self.warning_about(users, "Not a member", |it, user| {
+            !it.groups_of(user).contains(&change.group)
+        });
+        let forget_external = forgotten.into_iter().map(|(user, _)| user).collect();
+        let change = ChangeGroup {
+            remove: true,
+            forget_external,
+            ..change
+        };
+        let outcome = self
+            .commit_members(caller, change, Vec::from_iter(warning))
+            .await?;
+        if staying.is_empty() {
+            return Ok(outcome);
+        }
+        let sentences = staying.iter().map(|(user, source)| {
+            format!(
+                "`{user}` stays in `{group}`, {}. ",
+                self.where_to_remove(*source)
+            )
+        });
+        let rest = if outcome.changed {
+            "The memberships that Libra kept itself have ended"
+        } else {
+            "Nothing was changed"
+        };
+        Err(ServiceError::new(
+            ErrorCode::ExternalGroup,
+            sentences.collect::<Vec<_>>().concat() + rest,
+        ))
+    }
+
+    /// Checks the caller and the names, and returns the command that adds the users.
+    async fn checked_change(
+        &self,
+        caller: &Caller,
+        group: &str,
+        users: &[String],
+    ) -> Result<ChangeGroup, ServiceError> {
+        caller.may_administer()?;
+        let mut errors = Vec::from_iter(name_error("group", group));
+        errors.extend(users.iter().find_map(|it| user_name_error("users", it)));
+        if !(1..=MAX_USERS_PER_CALL).contains(&users.len()) {
+            errors.push(FieldError::new(
+                "users",
+                format!("{} names", users.len()),
+                format!("1 to {MAX_USERS_PER_CALL} names"),
+            ));
+        }
+        if !errors.is_empty() {
+            return Err(ServiceError::invalid_fields(errors));
+        }
+        self.check_users_level(caller).await?;
+        Ok(ChangeGroup {
+            group: group.to_owned(),
+            users: sorted_names(users),
+            ..ChangeGroup::default()
+        })
+    }
+
+    async fn commit_members(
+        &self,
+        caller: &Caller,
+        change: ChangeGroup,
+        warnings: Vec<String>,
+    ) -> Result<ChangeGroupResponse, ServiceError> {
+        let name = change.group.clone();
+        let changed = self
+            .change_on_all_nodes(caller, command::Kind::ChangeGroup(change))
+            .await?;
+        let group = Some(self.view(|it| self.all_groups(it)).entry(&name).clone());
+        Ok(ChangeGroupResponse {
+            changed,
+            group,
+            warnings,
+        })
+    }
+
+    /// A warning with the names of the users to whom it applies; `None` if there are none.
+    fn warning_about(
+        &self,
+        users: &[String],
+        text: &str,
+        applies: impl Fn(&Registry, &str) -> bool,
+    ) -> Option<String> {
+        let names =
+            self.view(|registry| sorted_names(users.iter().filter(|it| applies(registry, it))));
+        (!names.is_empty()).then(|| format!("{text}: {}.", names.join(", ")))
+    }
+
+    /// Whether users can still log in with groups of this source.
+    fn is_in_use(&self, source: GroupSource) -> bool {
+        let methods = self.authentication_methods();
+        match source {
+            GroupSource::IdentityProvider => {
+                self.has_sign_on() || methods.contains(&Authentication::Jwt)
+            }
+            GroupSource::Ldap => self.accepts_passwords(),
+            GroupSource::Certificate => methods.contains(&Authentication::Certificate),
+            GroupSource::Unspecified => {
+                self.has_sign_on() || methods.iter().any(|it| *it != Authentication::Token)
+            }
+        }
+    }
+
+    fn where_to_remove(&self, source: GroupSource) -> String {
+        let security = &self.inner.options.config.security;
+        match source {
+            GroupSource::IdentityProvider => format!("a group of the identity provider {}: remove the user there", security.jwt.issuer),
+            GroupSource::Ldap => format!("a group in LDAP: remove the user at {}, below {}", security.ldap.url, security.ldap.group_base),
+            GroupSource::Certificate => "an organization (O) in the user's certificate: issue one without it. The old one counts until it expires".to_owned(),
+            GroupSource::Unspecified => "a group of the user's last login: change it at the identity provider, in LDAP or in the certificate".to_owned(),
+        }
+    }
+}
+
+/// The groups that have members, with nothing but these.
+fn members(registry: &Registry) -> Groups {
+    let mut groups = Groups::default();
+    for user in registry.users() {
+        for name in &user.own_groups {
+            groups.entry(name).members.push(user.user.clone());
+        }
+        let Some(external) = &user.external else {
+            continue;
+        };
+        for name in &external.names {
+            groups.entry(name).external_members.push(ExternalMember {
+                user: user.user.clone(),
+                source: external.source().label().to_owned(),
+                seen_at_ms: user.external_seen_at_ms,
+            });
+        }
+    }
+    groups
+}
+
+/// The users of a change who were last seen with its group from elsewhere.
+fn external_members(registry: &Registry, change: &ChangeGroup) -> Vec<(String, GroupSource)> {
+    let members = change.users.iter().filter_map(|user| {
+        let external = registry.user(user)?.external.as_ref()?;
+        external
+            .names
+            .contains(&change.group)
+            .then(|| (user.clone(), external.source()))
+    });
+    members.collect()
+}

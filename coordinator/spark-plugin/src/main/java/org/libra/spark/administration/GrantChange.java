@@ -1,0 +1,89 @@
+package org.libra.spark.administration;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.ExternalCommandRunner;
+import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.rights.CatalogLookupResult;
+
+/**
+ * Executes a GRANT or REVOKE statement. The result has one row for each warning from the
+ * coordinator.
+ */
+final class GrantChange implements ExternalCommandRunner {
+
+  /**
+   * A user or group listed in the statement.
+   *
+   * @param isUser whether the keyword USER precedes the name. If not, the name may also mean a
+   *     group
+   */
+  record Principal(String name, boolean isUser) {}
+
+  private final SparkSession session;
+  private final boolean isRevoke;
+
+  /** Empty for {@code ALL}. */
+  private final List<Right> rights;
+
+  private final Securable object;
+  private final List<Principal> principals;
+
+  GrantChange(
+      SparkSession session,
+      boolean isRevoke,
+      List<Right> rights,
+      Securable object,
+      List<Principal> principals) {
+    this.session = session;
+    this.isRevoke = isRevoke;
+    this.rights = rights;
+    this.object = object;
+    this.principals = principals;
+  }
+
+  /** Returns what {@code ALL} means. {@code OWN} and {@code CODE} must be granted by name. */
+  private List<Right> allRights() {
+    return switch (object.kind()) {
+      case PATH -> List.of(Right.PATH);
+      case TABLE -> List.of(Right.SELECT, Right.MODIFY);
+      default -> List.of(Right.SELECT, Right.MODIFY, Right.CREATE);
+    };
+  }
+
+  @Override
+  public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
+    List<String> users =
+        principals.stream().filter(Principal::isUser).map(Principal::name).toList();
+    List<GrantMessages.Grant> grants = new ArrayList<>();
+    for (Right right : rights.isEmpty() ? allRights() : rights) {
+      for (Principal principal : principals) {
+        grants.add(new Grants.Grant(right, object, principal.name()).toMessage());
+      }
+    }
+    GrantMessages.Request request =
+        new GrantMessages.Request(
+            UUID.randomUUID().toString(),
+            Caller.current().name(),
+            isRevoke,
+            grants,
+            users,
+            rights.isEmpty(),
+            CatalogLookupResult.lookUp(object, session).toMessage());
+    try {
+      return GrantRequest.send(request).stream()
+          .map(warning -> "Warning: " + warning)
+          .toArray(String[]::new);
+    } catch (InterruptedException cancelled) {
+      throw new IllegalStateException(
+          "the statement was cancelled; see SHOW GRANTS for its effect", cancelled);
+    }
+  }
+}

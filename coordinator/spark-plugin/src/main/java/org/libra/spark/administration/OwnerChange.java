@@ -1,0 +1,181 @@
+package org.libra.spark.administration;
+
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.rights.CatalogEntry;
+import org.libra.spark.rights.OwnedObjects;
+import org.libra.spark.rights.PresentOwners;
+import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.usage.OperationTracker;
+
+/**
+ * Executes {@code ALTER … OWNER TO} and {@code REASSIGN OWNED}. Each returns the rows of its
+ * result.
+ *
+ * <p>A view reads with the rights of its owner. So users can take a view, but only administrators
+ * can give one to somebody else.
+ */
+final class OwnerChange {
+  // The coordinator's hand-over reads these prefixes of rows.
+  private static final String WARNING = "Warning: ";
+  private static final String FAILURE = "Not handed over: ";
+
+  private final SparkSession session;
+  private final String newOwner;
+  private final Caller caller = Caller.current();
+  private final List<String> rows = new ArrayList<>();
+
+  OwnerChange(SparkSession session, String newOwner) {
+    this.session = session;
+    this.newOwner = newOwner;
+  }
+
+  /** Gives one schema, table or view to the new owner. The rows are warnings. */
+  String[] alter(Securable object) {
+    // Check before the lock too, so that a stranger cannot make others wait.
+    RightsCheck.requireOwnership(object, session);
+    checkNewOwner();
+    AddTableLocks.runLocked(object.name(), session, () -> alterLocked(object));
+    return rows.toArray(String[]::new);
+  }
+
+  private void alterLocked(Securable object) {
+    PresentOwners.forget();
+    RightsCheck.requireOwnership(object, session);
+    CatalogEntry entry = CatalogEntry.load(object, session);
+    if (entry.owner().equals(newOwner)) {
+      rows.add(WARNING + newOwner + " already owns " + object + ". Nothing was changed.");
+      return;
+    }
+    if (entry.isView() && !caller.isAdmin() && !newOwner.equals(caller.name())) {
+      throw RightsCheck.denied(
+          ("A view reads with the rights of its owner, so only an administrator can give it to"
+               + " another user. Or run GRANT OWN ON %1$s TO %2$s, and let %2$s run ALTER VIEW %1$s"
+               + " OWNER TO %2$s")
+              .formatted(object, Securable.quoted(newOwner)));
+    }
+    store(entry);
+    warnIfUnreadable(entry);
+  }
+
+  /** Gives all that a user owns to the new owner. Each object that was handed over is a row. */
+  String[] reassign(String oldOwner) {
+    if (!caller.isAdmin() || caller.hasReadOnlyToken()) {
+      throw RightsCheck.denied("Only an administrator may run REASSIGN OWNED.");
+    }
+    checkNewOwner();
+    OwnedObjects owned = new OwnedObjects(oldOwner, session);
+    owned.problems.forEach(problem -> rows.add(FAILURE + problem));
+    // Judge all views first, while the old owner still has their tables.
+    List<CatalogEntry> entries = new ArrayList<>();
+    for (Securable object : owned.objects) {
+      attempt(object, () -> entries.add(loadIfReadable(object)));
+    }
+    // Views go first, so that a statement that was interrupted among the tables can be repeated.
+    entries.sort(Comparator.comparing(entry -> !entry.isView()));
+    for (CatalogEntry entry : entries) {
+      Securable object = entry.object();
+      attempt(
+          object,
+          () ->
+              AddTableLocks.runLocked(
+                  object.name(), session, () -> reassignLocked(entry, oldOwner)));
+    }
+    entries.forEach(this::warnIfUnreadable);
+    return rows.toArray(String[]::new);
+  }
+
+  /** Refuses a view that does not work now. With a stronger owner it could reveal other tables. */
+  private CatalogEntry loadIfReadable(Securable object) {
+    CatalogEntry entry = CatalogEntry.load(object, session);
+    Optional<String> problem = whyUnreadable(entry);
+    if (problem.isPresent()) {
+      throw new IllegalStateException(
+          "It does not work with its owner's rights, and may show more with the rights of %s. Read its query, then drop it or use ALTER VIEW … OWNER TO. Its problem: %s"
+              .formatted(newOwner, problem.get()));
+    }
+    return entry;
+  }
+
+  private void reassignLocked(CatalogEntry judged, String oldOwner) {
+    CatalogEntry entry = CatalogEntry.load(judged.object(), session);
+    if (entry.inMetastore() != null
+        && !PresentOwners.query(entry.inMetastore())
+            .equals(PresentOwners.query(judged.inMetastore()))) {
+      throw new IllegalStateException("Its query has just been changed. Repeat the hand-over.");
+    }
+    if (entry.owner().equals(oldOwner)) {
+      store(entry);
+      rows.add(entry.inSql());
+    }
+  }
+
+  private void store(CatalogEntry entry) {
+    entry.setOwner(newOwner, session);
+    if (entry.table() != null) {
+      OperationTracker.recordTables(Set.of(), Set.of(entry.object().fullName()));
+    }
+  }
+
+  private void attempt(Securable object, Runnable step) {
+    try {
+      step.run();
+    } catch (Exception error) {
+      if (error instanceof InterruptedException) {
+        throw error;
+      }
+      rows.add(FAILURE + object + ". " + Errors.firstLine(error));
+    }
+  }
+
+  /** After a typing error a user could not get the table back. An administrator can. */
+  private void checkNewOwner() {
+    Grants grants = Grants.current();
+    boolean isDisabled = grants.isDisabled(newOwner);
+    if (newOwner.equals(caller.name()) || !(isDisabled || grants.isUnknownUser(newOwner))) {
+      return;
+    }
+    String doubt =
+        isDisabled ? newOwner + " is disabled." : "Libra knows no user `" + newOwner + "`.";
+    if (!caller.isAdmin()) {
+      throw RightsCheck.denied(doubt + " Only an administrator can make such a user an owner.");
+    }
+    rows.add(WARNING + doubt + " Check the name.");
+  }
+
+  private void warnIfUnreadable(CatalogEntry entry) {
+    whyUnreadable(entry)
+        .ifPresent(
+            why ->
+                rows.add(
+                    WARNING + "With rights on, nobody can read " + entry.object() + ": " + why));
+  }
+
+  /** Says why a view cannot run with the rights of its present owner. Empty for other objects. */
+  private Optional<String> whyUnreadable(CatalogEntry entry) {
+    if (Grants.current().mode == Grants.Mode.OFF || !entry.isView()) {
+      return Optional.empty();
+    }
+    try {
+      RequiredRights needs = new RequiredRights(session, Grants.current());
+      needs.add(session.table(entry.object().fullName()).queryExecution().analyzed(), caller);
+      List<RequiredRight> missing = needs.missing();
+      return missing.isEmpty()
+          ? Optional.empty()
+          : Optional.of(RightsCheck.message(missing, caller));
+    } catch (Exception broken) {
+      return Optional.of(Errors.firstLine(broken));
+    }
+  }
+}

@@ -1,0 +1,138 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.protocol.GrantMessages;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** Finds the schemas, tables and views of one owner. No catalog has an index, so it reads all. */
+public final class OwnedObjects {
+  public final Set<Securable> objects = new LinkedHashSet<>();
+
+  /** What could not be searched, as sentences. */
+  public final List<String> problems = new ArrayList<>();
+
+  private final String user;
+  private final SparkSession session;
+
+  private interface Search {
+    void run() throws Exception;
+  }
+
+  public OwnedObjects(String user, SparkSession session) {
+    this.user = user;
+    this.session = session;
+    // Spark's own catalog comes last. It may also list tables that only Iceberg's catalog can
+    // alter.
+    List<String> catalogs = new ArrayList<>(Catalogs.names(session));
+    catalogs.remove(Catalogs.SESSION_CATALOG);
+    catalogs.add(Catalogs.SESSION_CATALOG);
+    for (String name : catalogs) {
+      attempt("CATALOG " + name, () -> searchCatalog(name));
+    }
+  }
+
+  /** Answers a coordinator. */
+  public static GrantMessages.Owned reportFor(String user) {
+    SparkSession session = SparkSession.getDefaultSession().get();
+    OwnedObjects owned = session.withActive(() -> new OwnedObjects(user, session));
+    return new GrantMessages.Owned(
+        owned.asGrants().stream().map(Grants.Grant::toMessage).toList(), owned.problems);
+  }
+
+  public List<Grants.Grant> asGrants() {
+    return objects.stream().map(it -> new Grants.Grant(Right.OWN, it, user)).toList();
+  }
+
+  private void searchCatalog(String name) throws Exception {
+    if (session.sessionState().catalogManager().catalog(name)
+        instanceof SupportsNamespaces catalog) {
+      for (String[] namespace : catalog.listNamespaces()) {
+        searchSchema(catalog, namespace);
+      }
+    }
+  }
+
+  private void searchSchema(SupportsNamespaces catalog, String[] namespace) {
+    Securable schema = Securable.table(catalog, Identifier.of(namespace, ""), null).parent();
+    add(schema, RecordSchemaOwner.ownerOf(schema, session));
+    attempt(
+        schema,
+        () -> {
+          if (catalog.name().equals(Catalogs.SESSION_CATALOG)
+              && !TableFormats.isIcebergObject(catalog)) {
+            searchMetastore(catalog, namespace);
+            return;
+          }
+          searchOneByOne(catalog, namespace);
+          for (String[] inner : catalog.listNamespaces(namespace)) {
+            if (inner.length > namespace.length) {
+              searchSchema(catalog, inner);
+            }
+          }
+        });
+  }
+
+  /** A metastore returns all tables and views of a schema with one call. */
+  private void searchMetastore(CatalogPlugin catalog, String[] namespace) throws Exception {
+    SessionCatalog metastore = session.sessionState().catalog();
+    var tables = metastore.getTablesByName(metastore.listTables(namespace[0], "*", false));
+    for (CatalogTable table : CollectionConverters.asJava(tables)) {
+      Identifier name = Identifier.of(namespace, table.identifier().table());
+      add(Securable.table(catalog, name, null), TableObjects.owner(table));
+    }
+  }
+
+  private void searchOneByOne(CatalogPlugin catalog, String[] namespace) throws Exception {
+    Set<Identifier> names = new LinkedHashSet<>();
+    if (catalog instanceof TableCatalog tables) {
+      names.addAll(List.of(tables.listTables(namespace)));
+    }
+    if (catalog instanceof ViewCatalog views) {
+      attempt(
+          "the views of " + catalog.name() + "." + String.join(".", namespace),
+          () -> names.addAll(List.of(views.listViews(namespace))));
+    }
+    // A temporary view has no schema.
+    names.removeIf(name -> name.namespace().length == 0);
+    for (Identifier name : names) {
+      Securable table = Securable.table(catalog, name, null);
+      attempt(table, () -> add(table, CatalogLookupResult.ownerOfTable(catalog, name, session)));
+    }
+  }
+
+  private void add(Securable object, String owner) {
+    if (user.equals(owner)) {
+      objects.add(object);
+    }
+  }
+
+  /** One broken table or catalog must not hide all others. */
+  private void attempt(Object place, Search search) {
+    try {
+      search.run();
+    } catch (InterruptedException cancelled) {
+      throw Errors.throwUnchecked(cancelled);
+    } catch (Exception error) {
+      if (RequiredRights.mayExist(error)) {
+        problems.add("Spark cannot read " + place + ": " + Errors.firstLine(error));
+      }
+    }
+  }
+}

@@ -1,0 +1,92 @@
+package org.libra.spark.rights;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.grants.Securable;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Asks the catalog who owns the tables and views of a plan now.
+ *
+ * <p>A plan has the owners from the time of its analysis, and Spark keeps plans: in temporary
+ * views, in its relation cache, and for DataFrames. An earlier owner must not read on through them.
+ */
+public final class PresentOwners {
+  /**
+   * The answers of the catalog. Each holds for one request, whose plan is checked several times.
+   */
+  private static final Map<List<Object>, String> ANSWERS = BoundedMaps.withMaxSize(1_000);
+
+  private PresentOwners() {}
+
+  /** Returns the owner of a table or view; empty if that is not known. */
+  static String of(Securable planned, SparkSession session) {
+    if (planned.kind() != Securable.Kind.TABLE || planned.owner().isEmpty()) {
+      return planned.owner();
+    }
+    return askOnce(
+        planned,
+        planned.owner(),
+        () -> {
+          CatalogPlugin catalog =
+              session.sessionState().catalogManager().catalog(planned.name().get(0));
+          String owner =
+              CatalogLookupResult.ownerOfTable(
+                  catalog, CatalogLookupResult.spelled(catalog, planned), session);
+          return owner == null ? planned.owner() : owner;
+        });
+  }
+
+  /** Returns the user whose rights apply to a view's query; null or empty for the reader. */
+  static String userOfView(CatalogTable planned, SparkSession session) {
+    String user = TableObjects.userOfView(planned);
+    if (user == null || !planned.identifier().catalog().forall(Catalogs.SESSION_CATALOG::equals)) {
+      return user;
+    }
+    List<Object> query = query(planned);
+    return askOnce(
+        query,
+        user,
+        () -> {
+          CatalogTable present =
+              session.sessionState().catalog().getTableRawMetadata(planned.identifier());
+          // The new owner has agreed only to the present query.
+          return query(present).equals(query) ? TableObjects.userOfView(present) : user;
+        });
+  }
+
+  /** Makes the next statement of a script see a change of owner. */
+  public static void forget() {
+    ANSWERS.clear();
+  }
+
+  /** Returns all that decides what a view reads. */
+  public static List<Object> query(CatalogTable view) {
+    Map<String, String> settings = new HashMap<>(CollectionConverters.asJava(view.properties()));
+    settings.keySet().removeIf(key -> !key.startsWith(CatalogTable.VIEW_PREFIX()));
+    return List.of(view.identifier(), view.viewText(), settings);
+  }
+
+  private static String askOnce(Object object, String plannedOwner, Callable<String> catalog) {
+    List<Object> key = List.of(DriverContext.operationStartNanos(), object, plannedOwner);
+    String owner = ANSWERS.get(key);
+    if (owner == null) {
+      try {
+        owner = catalog.call();
+      } catch (Exception error) {
+        // A table that is gone gets Spark's own error. If the catalog fails, nobody is the owner.
+        return RequiredRights.mayExist(error) ? "" : plannedOwner;
+      }
+      ANSWERS.put(key, owner);
+    }
+    return owner;
+  }
+}

@@ -1,0 +1,272 @@
+//! The protocol and the logins of `/mcp`. `tests/tests/real/mcp` has what the tools do in Spark.
+
+use jsonwebtoken::{Algorithm, Header, encode};
+use libra_config::{Authentication, Config, Jwt, McpMode};
+use libra_proto::registry::Mode;
+use libra_proto::types::MCP_LEVEL;
+use libra_rest::HttpOptions;
+use serde_json::{Value, json};
+
+use crate::rest::client::{Answer, Client};
+use crate::rest::credentials::keys;
+use crate::rest::node::TestNode;
+
+const STATELESS: (&str, &str) = ("mcp-protocol-version", "2026-07-28");
+
+async fn send(client: &Client, method: &str, params: Value, headers: &[(&str, &str)]) -> Answer {
+    let message = json!({"jsonrpc": "2.0", "id": 5, "method": method, "params": params});
+    client
+        .post_with("/mcp", &message.to_string(), headers)
+        .await
+}
+
+/// The text of a call that must fail.
+async fn error_of(client: &Client, tool: &str, arguments: Value) -> String {
+    let answer = send(
+        client,
+        "tools/call",
+        json!({"name": tool, "arguments": arguments}),
+        &[],
+    )
+    .await;
+    assert!(
+        answer.status == 200 && answer.json["result"]["isError"] == true,
+        "{}",
+        answer.text()
+    );
+    answer.json["result"]["content"][0]["text"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+#[tokio::test]
+async fn both_generations_of_the_protocol_are_spoken() {
+    let node = TestNode::shared().await;
+    let client = &node.client;
+    for (wanted, agreed) in [
+        ("2025-06-18", "2025-06-18"),
+        ("2025-11-25", "2025-11-25"),
+        ("2024-11-05", "2025-11-25"),
+    ] {
+        let answer = send(
+            client,
+            "initialize",
+            json!({"protocolVersion": wanted}),
+            &[],
+        )
+        .await;
+        assert_eq!(answer.json["result"]["protocolVersion"], agreed);
+    }
+    assert_eq!(
+        send(client, "ping", json!({}), &[]).await.json,
+        json!({"jsonrpc": "2.0", "id": 5, "result": {}})
+    );
+    for method in ["server/discover", "tools/list"] {
+        let result = &send(client, method, json!({}), &[STATELESS]).await.json["result"];
+        assert_eq!(
+            [&result["resultType"], &result["cacheScope"]],
+            ["complete", "private"]
+        );
+    }
+    let notification = r#"{"jsonrpc": "2.0", "method": "notifications/initialized"}"#;
+    assert_eq!(client.post("/mcp", notification).await.status, 202);
+    assert_eq!(client.get("/mcp").await.status, 405);
+    assert_eq!(
+        client.post("/mcp", "{").await.json["error"]["code"],
+        -32_700
+    );
+    for (method, header, status, code) in [
+        ("prompts/list", STATELESS, 404, -32_601),
+        ("prompts/list", (STATELESS.0, "2025-11-25"), 200, -32_601),
+        ("ping", (STATELESS.0, "2030-01-01"), 400, -32_022),
+        ("ping", ("mcp-method", "tools/list"), 400, -32_020),
+    ] {
+        let answer = send(client, method, json!({}), &[header]).await;
+        assert!(
+            answer.status == status && answer.json["error"]["code"] == code,
+            "{}",
+            answer.text()
+        );
+    }
+    assert_eq!(
+        send(
+            client,
+            "ping",
+            json!({}),
+            &[("origin", "https://other.example")]
+        )
+        .await
+        .status,
+        403
+    );
+}
+
+#[tokio::test]
+async fn a_wrong_call_is_an_answer_that_says_what_is_allowed() {
+    let node = TestNode::shared().await;
+    let client = node.client.clone();
+    client.submit("SELECT 'not of an agent'").await;
+    for (tool, arguments, words) in [
+        ("run", json!({}), "describe"),
+        ("query", Value::Null, "required"),
+        ("query", json!({"sql": 1}), "a string"),
+        (
+            "query",
+            json!({"sql": "SELECT 1", "pool": "interactive"}),
+            "pool",
+        ),
+        (
+            "query",
+            json!({"sql": "SELECT 1", "rows": 1_001}),
+            "1 to 1000",
+        ),
+        (
+            "query",
+            json!({"sql": "USE sales"}),
+            "write full names, use WITH",
+        ),
+        ("execute", json!({"sql": "DROP TABLE t"}), "libra.mcp"),
+        (
+            "execute",
+            json!({"sql": "DROP TABLE t", "again": true}),
+            "job-17",
+        ),
+        (
+            "result",
+            json!({"jobId": "job-1", "waitSeconds": 46}),
+            "0 to 45",
+        ),
+        ("result", json!({"jobId": "job-1"}), "statement-not-found"),
+        ("cancel", json!({"jobId": "job-1"}), "statement-not-found"),
+    ] {
+        let text = error_of(&client, tool, arguments).await;
+        assert!(text.contains(words), "{tool}: {text}");
+    }
+    node.stop().await;
+    let text = error_of(&client, "query", json!({"sql": "SELECT 1"})).await;
+    assert!(
+        text.contains("no leader") && text.contains("try again in"),
+        "{text}"
+    );
+}
+
+#[tokio::test]
+async fn the_setting_selects_the_tools_and_older_nodes_hold_them_back() {
+    for (mcp, count) in [
+        (McpMode::Off, None),
+        (McpMode::Read, Some(5)),
+        (McpMode::Write, Some(6)),
+    ] {
+        let config = Config {
+            mcp,
+            ..Config::default()
+        };
+        let node =
+            TestNode::start_at_level(Mode::Shared, HttpOptions::default(), config, MCP_LEVEL - 1)
+                .await;
+        let listed = send(&node.client, "tools/list", json!({}), &[]).await;
+        assert_eq!(
+            listed.json["result"]["tools"].as_array().map(Vec::len),
+            count
+        );
+        assert!(
+            count.is_none()
+                || error_of(&node.client, "tables", json!({}))
+                    .await
+                    .contains("all nodes")
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_closed_connection_cancels_nothing_and_only_the_owner_resumes() {
+    let node = TestNode::shared().await;
+    let call = json!({"jsonrpc": "2.0", "id": 5, "method": "tools/call", "params": {"name": "query", "arguments": {"sql": "SELECT 1"}}});
+    let headers = [
+        ("content-type", "application/json"),
+        ("accept", "application/json, text/event-stream"),
+        ("x-libra-user", "ann"),
+    ];
+    drop(
+        node.client
+            .open(crate::rest::client::request(
+                http::Method::POST,
+                "/mcp",
+                &headers,
+                &call.to_string(),
+            ))
+            .await,
+    );
+    for (user, words) in [
+        ("ben", "statement-not-found"),
+        ("ann", "job-1 is queued as the next in line; call result"),
+    ] {
+        let resumed = node
+            .client
+            .get_with(
+                "/mcp",
+                &[("last-event-id", "job-1/5"), ("x-libra-user", user)],
+            )
+            .await;
+        let text = resumed.text();
+        assert!(
+            text.starts_with("id: job-1/5\nretry: 500\n") && text.contains(words),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_token_for_the_endpoint_counts_only_there() {
+    let key_file = tempfile::NamedTempFile::new().unwrap();
+    let (key, public) = keys();
+    std::fs::write(
+        &key_file,
+        json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "x": public}]})
+            .to_string(),
+    )
+    .unwrap();
+    let mut config = Config::default();
+    config.http.hosts = vec!["libra.example".to_owned()];
+    config.security.authentication = Some(vec![Authentication::Jwt]);
+    config.security.jwt = Jwt {
+        issuer: "https://issuer.example".to_owned(),
+        audience: "libra".to_owned(),
+        keys: key_file.path().display().to_string(),
+        ..config.security.jwt
+    };
+    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+    let (path, proxy) = (
+        "/.well-known/oauth-protected-resource/mcp",
+        [("host", "libra.example"), ("x-forwarded-proto", "https")],
+    );
+    let refused = send(&node.client, "ping", json!({}), &proxy).await;
+    refused.assert_problem(401, "unauthenticated");
+    assert!(refused.header("www-authenticate").ends_with(&format!(
+        "resource_metadata=\"https://libra.example{path}\""
+    )));
+    let document = node.client.get_with(path, &proxy).await.json;
+    assert_eq!(
+        [&document["resource"], &document["authorization_servers"][0]],
+        ["https://libra.example/mcp", "https://issuer.example"]
+    );
+    for (audience, host, statuses) in [
+        ("libra", "other.example", [200, 200]),
+        ("https://libra.example/mcp", "libra.example", [200, 401]),
+        ("https://libra.example:9/mcp", "libra.example:9", [401, 401]),
+        ("https://other.example/mcp", "other.example", [401, 401]),
+    ] {
+        let claims = json!({"sub": "ann", "iss": "https://issuer.example", "aud": audience, "exp": 4_000_000_000_u64});
+        let token = format!(
+            "Bearer {}",
+            encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap()
+        );
+        let headers = [("host", host), proxy[1], ("authorization", &token)];
+        let answers = [
+            send(&node.client, "ping", json!({}), &headers).await,
+            node.client.get_with("/api/v1/me", &headers).await,
+        ];
+        assert_eq!(answers.map(|it| it.status.as_u16()), statuses, "{audience}");
+    }
+}

@@ -1,0 +1,274 @@
+//! Changes users and their groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use libra_proto::events::{GroupChanged, UserChanged, event};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{
+    ChangeGroup, CredentialUse, DisableUser, NoteUses, Rejection, RejectionCode, Submit,
+    TokenRecord, UserRecord,
+};
+use libra_proto::types::{BatchId, Change, JobId, USERS_LEVEL};
+
+use super::{Outcome, Step, done, malformed};
+use crate::registry::error::reject;
+use crate::registry::users_upgrade::take_over_groups;
+
+impl Step<'_> {
+    /// Refuses new work and new tokens of a disabled user. The request may have passed its port just before. This also
+    /// keeps two administrators from disabling each other.
+    pub(super) fn check_enabled(&self, kind: &Kind) -> Result<(), Rejection> {
+        let user = match kind {
+            Kind::Submit(it) => &it.user,
+            Kind::SubmitBatch(it) => &it.user,
+            Kind::CreateSession(it) => &it.user,
+            Kind::PutToken(it) => it.token.as_ref().map_or(&self.command.user, |it| &it.user),
+            Kind::DisableUser(_) | Kind::ChangeGroup(_) => &self.command.user,
+            _ => return Ok(()),
+        };
+        let mut users = [user, &self.command.user, &self.command.administrator].into_iter();
+        match users.find(|it| self.registry.is_disabled(it)) {
+            Some(user) => Err(reject(RejectionCode::UserDisabled, user.as_str())),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn change_members(&mut self, command: &ChangeGroup) -> Outcome {
+        self.check_level(USERS_LEVEL)?;
+        let group = &command.group;
+        if group.is_empty() || command.users.iter().any(String::is_empty) {
+            return Err(malformed("group"));
+        }
+        let users: BTreeSet<&String> = command.users.iter().collect();
+        let mut changed = BTreeSet::new();
+        for token in self.registry.records.tokens.values_mut() {
+            if users.contains(&token.user) && remove(&mut token.withheld_groups, group) {
+                changed.insert(token.user.clone());
+            }
+        }
+        for user in users {
+            let has_changed = if command.remove {
+                self.leave(user, group, command.forget_external.contains(user))
+            } else {
+                self.join(user, group)
+            };
+            if has_changed {
+                changed.insert(user.clone());
+            }
+        }
+        if changed.is_empty() {
+            return Ok(done(false));
+        }
+        self.users_changed();
+        self.emit_members(group, changed.into_iter().collect(), command.remove);
+        Ok(done(true))
+    }
+
+    fn join(&mut self, user: &str, group: &String) -> bool {
+        let groups = &mut self.registry.records.user_entry(user).own_groups;
+        let Err(position) = groups.binary_search(group) else {
+            return false;
+        };
+        groups.insert(position, group.clone());
+        true
+    }
+
+    fn leave(&mut self, name: &str, group: &str, forgets_external: bool) -> bool {
+        let records = &mut self.registry.records;
+        let Some(user) = records.users.get_mut(name) else {
+            return false;
+        };
+        let mut has_left = remove(&mut user.own_groups, group);
+        if forgets_external && let Some(external) = &mut user.external {
+            has_left |= remove(&mut external.names, group);
+        }
+        // A misspelled name must not stay in the list for ever.
+        let is_blank = *user
+            == UserRecord {
+                user: name.to_owned(),
+                ..UserRecord::default()
+            };
+        if has_left && is_blank && records.tokens.values().all(|it| it.user != name) {
+            records.users.remove(name);
+        }
+        has_left
+    }
+
+    pub(super) fn disable_user(&mut self, command: &DisableUser) -> Outcome {
+        self.check_level(USERS_LEVEL)?;
+        let (name, disabled) = (command.user.as_str(), command.disabled);
+        if name.is_empty() {
+            return Err(malformed("user"));
+        }
+        if self.registry.is_disabled(name) == disabled {
+            return Ok(done(false));
+        }
+        let user = self.registry.records.user_entry(name);
+        (user.disabled_at_ms, user.disabled_by) = if disabled {
+            (self.now, self.command.user.clone())
+        } else {
+            (0, String::new())
+        };
+        self.users_changed();
+        self.emit(event::Kind::UserChanged(UserChanged {
+            user: name.to_owned(),
+            disabled,
+        }));
+        if disabled {
+            self.end_work_of(name);
+        }
+        Ok(done(true))
+    }
+
+    fn end_work_of(&mut self, user: &str) {
+        let registry = &*self.registry;
+        let jobs: BTreeSet<_> = registry
+            .statements_of_user(user)
+            .map(|it| JobId(it.job))
+            .collect();
+        let batches: BTreeSet<_> = registry
+            .batches_of_user(user)
+            .map(|it| BatchId(it.batch))
+            .collect();
+        let sessions: BTreeSet<_> = registry
+            .sessions_of_user(user)
+            .map(|it| it.session_id.clone())
+            .collect();
+        for job in jobs {
+            self.cancel_one(job);
+        }
+        for batch in batches {
+            self.stop_batch(batch);
+        }
+        for id in sessions {
+            self.begin_closing(&id, "its user was disabled");
+        }
+    }
+
+    pub(super) fn note_uses(&mut self, command: &NoteUses) -> Outcome {
+        self.check_level(USERS_LEVEL)?;
+        for used in &command.uses {
+            self.note_use(used);
+        }
+        self.update_admins();
+        Ok(done(true))
+    }
+
+    fn note_use(&mut self, used: &CredentialUse) {
+        let records = &mut self.registry.records;
+        if let Some(token) = records.tokens.get_mut(&used.token_id) {
+            token.last_used_at_ms = self.now;
+        }
+        let mut concerns_spark = !records.users.contains_key(&used.user);
+        let user = records.user_entry(&used.user);
+        user.last_used_at_ms = self.now;
+        // The token of a login has the groups of that time, and newer ones may be known.
+        if used.external.is_some() && used.token_id.is_empty() {
+            concerns_spark |= user.external != used.external;
+            user.external.clone_from(&used.external);
+            user.external_seen_at_ms = self.now;
+        }
+        if concerns_spark {
+            self.settings_changed();
+        }
+    }
+
+    /// Records groups and role of the user who sends a statement. They are needed later for this user's SQL views.
+    pub(super) fn note_user(&mut self, command: &Submit) {
+        if self.registry.feature_level() >= USERS_LEVEL {
+            if let Some(sender) = &command.sender {
+                self.note_use(sender);
+            }
+            return;
+        }
+        let Some(access) = &command.access else {
+            return;
+        };
+        let is_own = self.command.administrator.is_empty() && command.credential != 0;
+        if !is_own || access.is_reader {
+            return;
+        }
+        let user = UserRecord {
+            user: command.user.clone(),
+            groups: access.groups.clone(),
+            is_admin: access.is_admin,
+            ..UserRecord::default()
+        };
+        if self.registry.user(&user.user) != Some(&user) {
+            self.registry.records.users.insert(user.user.clone(), user);
+            self.settings_changed();
+        }
+    }
+
+    /// Follows the tokens with the role `admin`, as they are created, revoked, or have expired.
+    pub(super) fn update_admins(&mut self) {
+        if self.registry.feature_level() >= USERS_LEVEL
+            && self.registry.records.mark_admins(self.now)
+        {
+            self.settings_changed();
+        }
+    }
+
+    /// Makes the user of a new token known, and moves the token's groups to the user.
+    pub(super) fn note_user_of(&mut self, token: &mut TokenRecord) {
+        if self.registry.feature_level() < USERS_LEVEL {
+            // Older nodes do not store these fields.
+            (token.name, token.group_source) = (String::new(), 0);
+            return;
+        }
+        if token.is_login {
+            let (user, external) = (token.user.clone(), token.external_groups());
+            return self.note_use(&CredentialUse {
+                user,
+                external,
+                token_id: String::new(),
+            });
+        }
+        self.registry.records.user_entry(&token.user);
+        for group in std::mem::take(&mut token.groups) {
+            if self.join(&token.user, &group) {
+                self.emit_members(&group, vec![token.user.clone()], false);
+            }
+        }
+        // No `Change::Tokens`: it would end the request of a bootstrap token before its client has the new token.
+        self.settings_changed();
+    }
+
+    /// Takes over the groups of the tokens, with an event for each group.
+    pub(super) fn begin_users(&mut self) {
+        take_over_groups(&mut self.registry.records, self.now);
+        let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for user in self.registry.users() {
+            for group in &user.own_groups {
+                members
+                    .entry(group.clone())
+                    .or_default()
+                    .push(user.user.clone());
+            }
+        }
+        for (group, users) in members {
+            self.emit_members(&group, users, false);
+        }
+    }
+
+    fn emit_members(&mut self, group: &str, users: Vec<String>, removed: bool) {
+        self.emit(event::Kind::GroupChanged(GroupChanged {
+            group: group.to_owned(),
+            users,
+            removed,
+        }));
+    }
+
+    /// Spark needs the groups for views, and open streams check their credentials again.
+    fn users_changed(&mut self) {
+        self.settings_changed();
+        self.changes.push(Change::Tokens);
+    }
+}
+
+/// Removes a name. Returns whether the list had it.
+fn remove(names: &mut Vec<String>, name: &str) -> bool {
+    let before = names.len();
+    names.retain(|it| it != name);
+    names.len() != before
+}

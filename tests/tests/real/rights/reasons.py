@@ -1,0 +1,175 @@
+"""SQL, REST and the console give the same reasons for a right, and Spark enforces just these. See `users.py`."""
+
+import html
+import os
+import random
+import re
+import sys
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+from pyspark.sql import SparkSession
+from pyspark.sql.functions import udf
+
+sys.path.append(str(Path(__file__).parents[1] / "lake"))
+from common import admin, alice, equal, eventually, run_cases  # noqa: E402
+from users import DENIED, PORTS, REST, TOKENS, add_user, call, fails, rest, session, shell  # noqa: E402
+
+TABLE = "spark_catalog.hr.salaries"
+ROUNDS = 40
+bob = rest("bob")
+
+
+def page(user, path, form=None):
+    headers = {"Authorization": f"Bearer {TOKENS[user]}", "Accept": "text/html"}
+    data = form and urllib.parse.urlencode(form).encode()
+    with urllib.request.urlopen(urllib.request.Request(REST + path, data, headers), timeout=60) as response:
+        return response.read().decode()
+
+
+def section(text, name):
+    return re.search(f'<section id="{name}">.*?</section>', text)[0]
+
+
+def succeeds(run, sql):
+    try:
+        run(sql)
+    except RuntimeError as error:
+        assert DENIED in str(error), error
+        return False
+    return True
+
+
+def compare(user, name):
+    """Checks one user's rights on the table, and returns the kinds of reasons for reading it."""
+    in_sql = admin(f"SHOW GRANTS FOR USER {name} ON {TABLE}")
+    for right, sql in [("MODIFY", f"TRUNCATE TABLE {TABLE}"), ("SELECT", f"SELECT * FROM {TABLE}")]:
+        answer = call("admin", "GET", f"rights/reasons?user={name}&object={TABLE}&right={right}")
+        texts = sorted(it["text"] for it in answer["reasons"])
+        equal(sorted(row[4] for row in in_sql if row[1] in (right, "OWN", "ALL")), texts)
+        equal(succeeds(rest(user), sql), answer["allowed"], f"{sql} with {texts}")
+    row = re.search(f'"User">{name}</td>(.*?)</tr>', section(page("admin", f"/table?name={TABLE}"), "readers"))
+    equal(sorted(map(html.unescape, re.findall(">([^<]+)<", row[1] if row else ""))), texts)
+    return {it["kind"] for it in answer["reasons"]} or {"none"}
+
+
+def the_reasons_agree_with_what_spark_allows():
+    draw, kinds = random.Random(66), compare("admin", "admins")
+    objects = [TABLE, "spark_catalog.hr", "spark_catalog", "spark_catalog.hr.salaries_2", "spark_catalog.h"]
+    names = ["user:bob", "group:analysts", "group:payroll", "everyone", "user:alice"]
+    for number in range(ROUNDS):
+        if number % 10 == 0:
+            shell(f"libra admin groups {'remove' if number % 20 else 'add'} payroll bob")
+        rights = ["SELECT", "UPDATE", "CREATE", "OWN", "ALL"]
+        grants = [{"right": draw.choice(rights), "object": it, "to": draw.choice(names)} for it in draw.sample(objects, 2)]
+        for grant in grants:
+            call("admin", "POST", "rights", grant)
+        owned = draw.choice([[], [], [], [f"TABLE {TABLE}"], ["SCHEMA hr"]])
+        for it in owned:
+            admin(f"ALTER {it} OWNER TO bob")
+        kinds |= compare("bob", "bob")
+        for it in owned:
+            admin(f"ALTER {it} OWNER TO admins")
+        for grant in grants:
+            call("admin", "DELETE", "rights", grant)
+    call("admin", "PATCH", "settings", {"rights": "report"})
+    kinds |= compare("bob", "bob")
+    call("admin", "PATCH", "settings", {"rights": "on"})
+    equal(kinds, {"administrator", "owner", "grant", "group", "not-enforced", "none"})
+
+
+def all_rights_of_a_user_are_listed():
+    add_user("cleo", "--group interns")
+    for grant in ("CODE TO cleo", "ALL ON 's3a://data/in' TO interns", "ALL ON SCHEMA hr TO cleo"):
+        admin(f"GRANT {grant}")
+    rest("cleo")("CREATE VIEW hr.hers AS SELECT 1 AS n")
+    texts = sorted(it["text"] for it in call("cleo", "GET", "rights/reasons")["reasons"])
+    equal(len(texts), 6, texts)
+    for port in PORTS:
+        equal(sorted(row[4] for row in port("cleo")("SHOW GRANTS FOR USER cleo")), texts)
+    assert all(text in page("cleo", "/rights/reasons") for text in texts)
+    fails(lambda: bob("SHOW GRANTS FOR USER cleo"), DENIED)
+    fails(lambda: bob(f"SHOW GRANTS FOR USER cleo ON {TABLE}"), DENIED)
+    fails(lambda: call("bob", "GET", f"rights/reasons?user=cleo&object={TABLE}"), "forbidden")
+    assert "cleo" not in page("bob", f"/table?name={TABLE}") + page("bob", "/rights")
+    shell("libra admin users disable cleo")
+    answer = call("admin", "GET", f"rights/reasons?user=cleo&object={TABLE}&right=SELECT")
+    equal([answer["allowed"], f"Warning: {answer['warnings'][0]}"], [False, admin("SHOW GRANTS FOR USER cleo")[0][4]])
+
+
+def other_words_for_rights():
+    def granted():
+        return [row[1] for row in alice(f"SHOW GRANTS ON {TABLE} FOR USER bob")]
+
+    admin(f"ALTER TABLE {TABLE} OWNER TO alice")
+    for port in PORTS:
+        run = port("alice")
+        run(f"GRANT ALL PRIVILEGES ON {TABLE} TO bob")
+        equal(granted(), ["MODIFY", "SELECT"])
+        run(f"REVOKE INSERT, DELETE ON {TABLE} FROM bob")
+        run(f"GRANT OWN ON {TABLE} TO bob")
+        equal(granted(), ["OWN", "SELECT"])
+        equal(run(f"REVOKE ALL ON {TABLE} FROM bob"), [])
+        equal(granted(), [])
+    # An owner needs no SQL.
+    equal(call("alice", "POST", "rights", {"right": "all", "object": TABLE, "to": "analysts"})["right"], "ALL")
+    fails(lambda: call("alice", "POST", "rights", {"right": "ALL", "object": "spark_catalog.hr", "to": "bob"}), "forbidden")
+    fails(lambda: alice(f"REVOKE ALL ON {TABLE} FROM bob"), "LIBRA_NOT_REVOKED", "group analysts")
+    shell(f"libra admin rights revoke ALL {TABLE} --from analysts")
+    equal(granted(), [])
+
+
+def one_click_grants_what_a_statement_lacked():
+    sql = f"CREATE TABLE hr.copy USING parquet AS SELECT * FROM {TABLE}"
+    path = "/statements/" + call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql})["jobId"]
+    assert "<form" not in section(page("bob", path), "missing")
+    form = re.findall('name="(.*?)" value="(.*?)"', section(page("admin", path), "missing"))
+    equal([value for name, value in form if name == "right"], ["CREATE", "SELECT"])
+    fails(lambda: page("bob", "/rights", form), "403")
+    assert "granted now" in page("admin", "/rights", form)
+    bob(sql)
+    eventually(lambda: ">bob<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the writer", 40)
+
+
+def a_plan_shows_conditions_but_no_values_of_others():
+    alice(f"INSERT INTO {TABLE} VALUES ('bob', 20)")
+    admin(f"CREATE VIEW hr.shown AS SELECT * FROM {TABLE} WHERE name != 'hidden'")
+    admin("GRANT SELECT ON hr.shown TO bob")
+    bob("DECLARE pin INT DEFAULT 4711")
+    sql = "SELECT /*+ MERGE(s) */ * FROM hr.shown s LEFT JOIN range(30) ON id = amount WHERE amount > 15 AND amount < pin"
+    job = call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql})["jobId"]
+    eventually(lambda: "sort-merge join (left outer)" in page("bob", f"/statements/{job}/profile"), True, "the join")
+    details = str(call("bob", "GET", f"statements/{job}/profile")["plan"])
+    assert all(it in details for it in ("(amount > 15)", "(amount < …)", "(name = …)")), details
+
+
+def code_in_spark_does_not_inherit_the_token():
+    """`mod.rs` has put the token into the environment of the server, whose address is the last argument."""
+    spark = session("admin")
+    names = udf(lambda: " ".join(os.environ))
+    inherited = spark.range(1).select(names()).first()[0]
+    assert "SPARK_HOME" in inherited and "AUTHENTICATE_TOKEN" not in inherited, inherited
+    fails(lambda: SparkSession.builder.remote(sys.argv[5]).create().version, "UNAUTHENTICATED")
+
+
+def a_micro_batch_needs_only_the_rights_of_its_stream():
+    stream = session("bob").readStream.format("rate-micro-batch").option("rowsPerBatch", 3).load()
+    query = stream.writeStream.format("noop").trigger(once=True).start()
+    query.awaitTermination()
+    equal(query.lastProgress["numInputRows"], 3)
+
+
+admin("CREATE SCHEMA hr")
+admin(f"CREATE TABLE {TABLE} (name STRING, amount INT) USING parquet")
+CASES = [
+    # PySpark makes a function with the first session of the process.
+    code_in_spark_does_not_inherit_the_token,
+    a_micro_batch_needs_only_the_rights_of_its_stream,
+    the_reasons_agree_with_what_spark_allows,
+    all_rights_of_a_user_are_listed,
+    other_words_for_rights,
+    one_click_grants_what_a_statement_lacked,
+    a_plan_shows_conditions_but_no_values_of_others,
+]
+run_cases((case,) for case in CASES)

@@ -1,0 +1,64 @@
+"""Measures for `libra-bench agents`: `agents.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
+
+import json
+import os
+import random
+import re
+import sys
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
+from pool_client import active, call, cancel_all, run, until
+from short_queries import seconds, short_queries
+
+TPCH = Path(sys.argv[1])
+AGENTS, ROUNDS, SHORT_QUERIES = 50, 4, 200
+# The pool of deploy/docs/agents.md.
+POOL = {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 2, "maxRunSeconds": 300, "maxReadBytes": 100 * 10**9}
+CALLS = [("query", {"sql": (TPCH / f"q{number}.sql").read_text()}) for number in range(1, 23)]
+CALLS += [("tables", {}), ("describe", {"table": "orders"}), ("query", {"sql": "SELECT * FROM lineitem"})] * 3
+
+
+def tool(agent, name, arguments):
+    """Without reuse, so that each query costs Spark's time."""
+    headers = {"Content-Type": "application/json", "x-libra-pool": "agents", "x-libra-user": f"agent-{agent}", "x-libra-reuse": "false"}
+    message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
+    with urllib.request.urlopen(urllib.request.Request(f"{os.environ['REST']}/mcp", json.dumps(message).encode(), headers)) as response:
+        return json.load(response)["result"]["content"][0]["text"]
+
+
+def finish(agent, stop):
+    text = tool(agent, *random.choice(CALLS))
+    while not stop.is_set() and (waiting := re.match(r"(job-\d+) is ", text)):
+        text = tool(agent, "result", {"jobId": waiting[1]})
+    assert stop.is_set() or " succeeded" in text, text
+
+
+def loop(agent, stop):
+    """Returns the seconds of each query that has ended before `stop`."""
+    durations = []
+    while not stop.is_set():
+        durations.append(seconds(lambda: finish(agent, stop)))
+    return durations[:-1]
+
+
+call("PUT", "pools/agents", POOL)
+for table in TPCH.glob("*.parquet"):
+    run(f"CREATE TABLE {table.stem} USING parquet LOCATION '{table}'")
+short_queries("warm-up", 60)
+for _ in range(ROUNDS):
+    short_queries("idle", SHORT_QUERIES // ROUNDS)
+    stop = threading.Event()
+    with ThreadPoolExecutor(AGENTS) as threads:
+        agents = threads.map(loop, range(AGENTS), [stop] * AGENTS)
+        try:
+            until("the agents wait", lambda: len(active("queued")) >= AGENTS - 5)
+            short_queries("with reserves", SHORT_QUERIES // ROUNDS)
+        finally:
+            stop.set()
+    for duration in sum(agents, []):
+        print(json.dumps({"measure": "queries of agents", "side": "with reserves", "ms": 1000 * duration}))
+    cancel_all()
