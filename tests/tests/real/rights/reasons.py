@@ -157,7 +157,7 @@ def a_micro_batch_needs_only_the_rights_of_its_stream():
     stream = session("bob").readStream.format("rate-micro-batch").option("rowsPerBatch", 3).load()
     query = stream.writeStream.format("noop").trigger(once=True).start()
     query.awaitTermination()
-    equal(query.lastProgress["numInputRows"], 3)
+    equal(query.lastProgress["sources"][0]["numInputRows"], 3)
 
 
 admin("CREATE SCHEMA hr")

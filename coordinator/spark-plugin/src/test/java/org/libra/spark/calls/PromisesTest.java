@@ -5,12 +5,19 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
 import org.apache.spark.SparkConf;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.libra.spark.protocol.PromiseReport;
 
 class PromisesTest {
   private static final String CATALOG = "spark.sql.catalog.ice";
+
+  @Test
+  void aTokenInTheSettingsLimitsTheRights() {
+    SparkConf conf = new SparkConf(false).set("spark.connect.authenticate.token", "sesame");
+    assertTrue(Promises.checkRights(conf).stream().anyMatch(it -> it.reason().contains("token")));
+  }
 
   /** A setting that begins with a dot belongs to an Iceberg catalog. */
   @ParameterizedTest
@@ -28,7 +35,6 @@ class PromisesTest {
     "spark.hadoop.fs.s3a.secret.key=x, , off, Rights",
     "spark.hadoop.fs.azure.account.key.lake=x, , off, Rights",
     ".s3.secret-access-key=x, , off, Rights",
-    "spark.connect.authenticate.token=x, , limited, token",
   })
   void settingsLimitPromises(String settings, String logStoreProblem, String states, String words) {
     SparkConf conf = new SparkConf(false).set(CATALOG, "org.apache.iceberg.spark.SparkCatalog");
@@ -41,7 +47,7 @@ class PromisesTest {
     List<PromiseReport> limits = promises.reports;
     // A key in the environment of this test would count in each row.
     if (System.getenv("AWS_SECRET_ACCESS_KEY") == null || words.equals("Rights")) {
-      limits.addAll(Promises.checkRights(conf));
+      limits.add(Promises.checkKeys(conf));
     }
     limits.removeIf(it -> it.state().equals("holds"));
     assertEquals(states, String.join(" ", limits.stream().map(PromiseReport::state).toList()));
