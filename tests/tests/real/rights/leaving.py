@@ -124,7 +124,7 @@ def start_batch():
 def leaves(clients):
     batch = start_batch()
     notebook = session("ann")
-    stream = notebook.readStream.table("notes").writeStream.format("noop").trigger(processingTime="5 seconds")
+    stream = notebook.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="5 seconds")
     stream = stream.option("checkpointLocation", f"{FOLDER}/stream").start()
     until(lambda: stream.lastProgress is not None or not stream.isActive)
     assert stream.isActive, stream.exception()

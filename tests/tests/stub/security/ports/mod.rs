@@ -79,17 +79,23 @@ async fn each_caller_may_do_the_same_on_all_ports_and_no_operation_is_left_out()
     let missing: Vec<_> = known.difference(&listed).collect();
     ensure!(missing.is_empty(), "operations without a row: {missing:#?}");
 
+    let cells = rows.iter().flat_map(|row| {
+        Caller::ALL
+            .into_iter()
+            .zip(row.right.chars())
+            .map(move |(caller, expected)| (row, caller, expected))
+    });
+    let mut cells: Vec<_> = cells.collect();
+    // The audit has only a user's first 200 refusals of a minute, and those of Alice's expired token count too.
+    cells.sort_by_key(|(_, caller, expected)| matches!((caller, expected), (Caller::Expired, '?')));
     let mut wrong = Vec::new();
-    for row in &rows {
-        for (caller, expected) in Caller::ALL.into_iter().zip(row.right.chars()) {
-            let answer = world.ask(caller, &row.request).await?;
-            if !answer.is(expected) {
-                let operation = &row.operation;
-                wrong.push(format!(
-                    "{operation} as {caller:?}: {expected} expected, {}",
-                    answer.text
-                ));
-            }
+    for (row, caller, expected) in cells {
+        let answer = world.ask(caller, &row.request).await?;
+        if !answer.is(expected) {
+            let (operation, text) = (&row.operation, answer.text);
+            wrong.push(format!(
+                "{operation} as {caller:?}: {expected} expected, {text}"
+            ));
         }
     }
     ensure!(wrong.is_empty(), "{wrong:#?}");
