@@ -129,7 +129,7 @@ libra:
   http:
     # Origins that browsers may call from, such as ["https://app.example"]; empty = CORS is off.
     cors-origins: []
-    # Names for a node on loopback addresses that asks for no credential, beside `localhost`: [libra.example].
+    # Further names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example].
     hosts: []
   security:
     # [token, jwt, ldap, certificate] or some of them; none = all is open; default: [token], loopback: none.
@@ -211,6 +211,8 @@ libra:
   # bootstrap-token:
   # Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
   rights: "off"
+  # What agents may do through /mcp: read, write or off.
+  mcp: read
   # Where Spark locks tables: registry, or also files for older plug-ins; default: registry in a new cluster.
   # table-locks:
   audit:

@@ -191,7 +191,7 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
 
     send(client, "/pools/interactive", "serverGroup=bi", &[]).await;
     assert!(
-        page(client, "/pools")
+        page(client, "/pools?change=interactive")
             .await
             .text()
             .contains("<option selected>bi")

@@ -11,7 +11,7 @@ pub(super) fn banner(checkup: &Checkup) -> Markup {
     html! {
         @if !checkup.failed_checks.is_empty() {
             strong { (headline(checkup)) }
-            @if checkup.problems.is_empty() { p { "An administrator sees the details here." } }
+            @if checkup.problems.is_empty() { p { "Ask an administrator, who can see the cause." } }
             @for it in checkup.problems.iter().take(MAX_PROBLEMS) { (problem(it)) }
             @if checkup.problems.len() > MAX_PROBLEMS {
                 p { code { "libra admin doctor" } " lists all " (checkup.problems.len()) " problems." }

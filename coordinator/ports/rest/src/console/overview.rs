@@ -140,7 +140,7 @@ fn numbers(totals: &Totals, with_slot: u64, without_core: u64, nodes: &[Node]) -
             (with_slot)
             @if without_slot > 0 {
                 span.muted title="Streaming queries, results that wait for their client, queries that wait to run again" {
-                    " and " (without_slot) " without a slot"
+                    " and " (without_slot) " streaming or paused"
                 }
             }
         } }

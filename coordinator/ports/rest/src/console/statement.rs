@@ -175,7 +175,7 @@ fn progress(statement: &StatementSnapshot, others: Option<String>, sees_all: boo
                     "Waits: " (why) ". "
                     @match statement.waiting_for.as_ref().map_or(0, |it| it.ahead) {
                         _ if is_running => {}
-                        0 => "It is the next of its pool.",
+                        0 => "It is first in line in its pool.",
                         1 => "One statement of its pool starts before it.",
                         ahead => { (ahead) " statements of its pool start before it." }
                     }

@@ -111,7 +111,7 @@ fn readers(rights: &ObjectRights, uri: &Uri, user: &str, page: usize) -> Markup 
             }
             (pages(uri, page, matching.len()))
             @if rights.is_complete {
-                p.muted { "Others can get its rows through a view, with the right CODE, or with the right PATH on its files." }
+                p.muted { "Others can get its rows through a view, or if they were granted CODE, or PATH on its files." }
             }
         }
     }

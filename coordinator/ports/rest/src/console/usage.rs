@@ -71,7 +71,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         section #sums { (table(word, by != Grouping::UserGroup, &usage.sums)) }
         p.muted {
             @if usage.sums.len() > MAX_ROWS { "These are the first " (MAX_ROWS) " of " (usage.sums.len()) ". The download has all. " }
-            @if by == Grouping::UserGroup { "A user counts for each group that they are in now. " }
+            @if by == Grouping::UserGroup { "Users in several groups count in each, by today's membership. " }
             @if by == Grouping::Stored(UsageBy::Tag) { "A statement counts for each of its tags. " }
             "A statement counts some seconds after its end. Libra's plug-in in Spark measures it. "
             a href={ "/usage.csv" (with_parameters(uri, &[("since", &since)])) } download="usage.csv" { "Download as CSV" }
