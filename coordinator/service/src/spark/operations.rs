@@ -4,7 +4,7 @@
 //! **Invariant:** a Spark server is asked only while statements run on it, and for a moment afterwards. Without the
 //! plug-in, it is asked every 30 s.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use futures::future::join_all;
 use libra_actors::spark::{
     Client, ClientOptions, GrantMessage, Revision, SparkError, SparkErrorKind, SparkOperation,
 };
+use libra_proto::types::JobId;
+use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -139,14 +141,33 @@ impl Service {
         Some(Arc::clone(&known.operation))
     }
 
-    fn find_busy_servers(
+    /// The endpoints on which statements run, or have ended from `next_end` on. Advances `next_end`. A short statement can
+    /// begin and end between two looks, and its usage and its tables must be recorded too.
+    fn used_endpoints(&self, next_end: &mut (u64, JobId)) -> BTreeSet<String> {
+        self.view(|registry| {
+            let ended = registry.ended_from(*next_end, usize::MAX);
+            if let Some(last) = ended.last() {
+                *next_end = (last.completed_at_ms, JobId(last.job + 1));
+            }
+            let ran = ended
+                .iter()
+                .filter(|it| it.started_at_ms != 0)
+                .map(|it| it.endpoint.as_str());
+            registry
+                .busy_endpoints()
+                .chain(ran)
+                .map(str::to_owned)
+                .collect()
+        })
+    }
+
+    fn note_busy_servers(
         &self,
+        busy: BTreeSet<String>,
         servers: &mut BTreeMap<String, Server>,
         options: ClientOptions,
         now: Instant,
     ) {
-        let busy: Vec<String> =
-            self.view(|registry| registry.busy_endpoints().map(str::to_owned).collect());
         for name in busy {
             let Ok(Some(endpoint)) = self.inner.options.endpoints.of_session(&name) else {
                 continue;
@@ -203,10 +224,16 @@ impl BackgroundService {
     pub async fn watch_spark_operations(self, options: ClientOptions) {
         let mut servers = BTreeMap::new();
         let mut clock = libra_actors::every(INTERVAL);
+        let mut next_end = (self.view(Registry::clock_ms), JobId(0));
         let mut forgotten_at = Instant::now();
         loop {
             let now = clock.tick().await;
-            self.find_busy_servers(&mut servers, options, now);
+            self.note_busy_servers(
+                self.used_endpoints(&mut next_end),
+                &mut servers,
+                options,
+                now,
+            );
             let due = servers.iter_mut().filter(|(_, server)| {
                 now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
             });

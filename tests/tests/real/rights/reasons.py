@@ -130,6 +130,9 @@ def one_click_grants_what_a_statement_lacked():
     assert "granted now" in page("admin", "/rights", form)
     bob(sql)
     eventually(lambda: ">bob<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the writer", 40)
+    # The cluster is quiet now, and this statement is much shorter than the time between two looks at Spark.
+    admin("DESCRIBE hr.copy")
+    eventually(lambda: ">admins<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the reader", 40)
 
 
 def a_plan_shows_conditions_but_no_values_of_others():
