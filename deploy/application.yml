@@ -129,7 +129,7 @@ libra:
   http:
     # Origins that browsers may call from, such as ["https://app.example"]; empty = CORS is off.
     cors-origins: []
-    # Further names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example].
+    # More names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example].
     hosts: []
   security:
     # [token, jwt, ldap, certificate] or some of them; none = all is open; default: [token], loopback: none.

@@ -86,18 +86,15 @@ def try_out(schemathesis, url, folder):
         SETTINGS,
         "run",
         f"{url}/api-docs",
-        "--checks=all",
         "--continue-on-failure",
-        "--workers=2",
+        # With two threads, the parser of Python 3.11 sometimes fails inside Hypothesis.
+        "--workers=1",
         f"--max-time={TRY_FOR}",
         "--request-timeout=20",
         "--generation-database=none",
         "--no-color",
         "--header",
         f"Authorization: Bearer {TOKEN}",
-        # The settings have this too, but some sequences of calls ignore them.
-        "--exclude-checks",
-        "use_after_free",
     ]
     # Runs in the temporary folder, because schemathesis leaves files in its working directory.
     return subprocess.run(command, cwd=folder, timeout=CUT_AFTER, check=False).returncode

@@ -499,7 +499,7 @@ static OTHER_KEYS: &[Key] = &[
     },
     list(
         "libra.http.hosts",
-        "Further names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example]",
+        "More names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example]",
         |c, items| {
             let allowed = "a list of host names, without port";
             let all_fit = items.iter().all(|item| is_host_name(item));

@@ -194,7 +194,7 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
         page(client, "/pools?change=interactive")
             .await
             .text()
-            .contains("<option selected>bi")
+            .contains(" selected>bi<")
     );
     // Clients that do not know server groups must not move a pool.
     body.as_object_mut().unwrap().remove("serverGroup");

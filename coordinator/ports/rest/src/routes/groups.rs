@@ -68,7 +68,7 @@ pub(crate) async fn get(
 #[utoipa::path(put, path = "/api/v1/groups/{group}/members/{user}", operation_id = "addMember", tag = "users",
     params(
         ("group" = String, Path, description = "The group's name", example = "analysts"),
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
         (status = 200, description = "The user is a member", body = GroupChange),
@@ -92,7 +92,7 @@ pub(crate) async fn add(
 #[utoipa::path(delete, path = "/api/v1/groups/{group}/members/{user}", operation_id = "removeMember", tag = "users",
     params(
         ("group" = String, Path, description = "The group's name", example = "analysts"),
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
         (status = 200, description = "The user is no member", body = GroupChange),

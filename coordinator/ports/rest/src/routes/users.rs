@@ -45,7 +45,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 /// Shows a user. Plain users see only themselves.
 #[utoipa::path(get, path = "/api/v1/users/{user}", operation_id = "getUser", tag = "users",
     params(
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
         ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
@@ -70,7 +70,7 @@ pub(crate) async fn get(
 /// Locks a user out on all ports, and ends their sessions, statements and batches.
 #[utoipa::path(post, path = "/api/v1/users/{user}/disable", operation_id = "disableUser", tag = "users",
     params(
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
         ("force" = Option<bool>, Query, description = "Also accept a user whom Libra has never seen"),
     ),
     responses(
@@ -97,7 +97,7 @@ pub(crate) async fn disable(
 /// Lets a disabled user in again, with the tokens that they had.
 #[utoipa::path(post, path = "/api/v1/users/{user}/enable", operation_id = "enableUser", tag = "users",
     params(
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
         (status = 200, description = "The user is enabled", body = UserChange),
@@ -121,7 +121,7 @@ pub(crate) async fn enable(
 /// Gives all that a user owns to another one. After a timeout or after `failures`, repeat the request.
 #[utoipa::path(post, path = "/api/v1/users/{user}/hand-over", operation_id = "handOver", tag = "users",
     params(
-        ("user" = String, Path, description = "The user's name", example = "ann"),
+        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     request_body = HandOverRequest,
     responses(

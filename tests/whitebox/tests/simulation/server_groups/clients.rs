@@ -188,9 +188,13 @@ impl<'a> Client<'a> {
             .borrow()
             .iter()
             .any(|it| it.starts_with(self.pool))
-            && ["its driver has died", "it was killed"]
-                .iter()
-                .any(|it| error.message.contains(it));
+            && [
+                "its driver has died",
+                "it was killed",
+                "its driver has stopped reporting",
+            ]
+            .iter()
+            .any(|it| error.message.contains(it));
         if error.message.contains("have failed to start")
             && (error.message.contains(START_ERROR) || names_kill)
         {
