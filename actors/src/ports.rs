@@ -240,9 +240,6 @@ impl StoreError {
 pub struct StoredProgress {
     /// Whether any response is stored. If so, the statement has certainly reached Spark.
     pub begun: bool,
-    /// True if no stored response was found, but a node that may have responses did not answer or could not deliver its
-    /// copy. Then the result is read again from Spark's first response, and the statement is never sent again.
-    pub perhaps_begun: bool,
     /// Id of the response after which Spark continues when this node attaches to the operation again. The id never
     /// belongs to a response with a schema, because that response may also contain the first batch. Spark would then
     /// skip the batch.
@@ -354,9 +351,8 @@ pub trait ResultStorePort: Send + Sync + 'static {
     async fn writer(&self, job: JobId, epoch: Epoch) -> Result<Box<dyn ResultWriter>, StoreError>;
 
     /// Like [`ResultStorePort::writer`], for a result that other nodes store too. The writer continues from the longest
-    /// copy on any of these nodes. Only copies from `epoch` or an older epoch count. If no copy is found, but a node
-    /// that may have a copy does not answer, the result starts from the beginning and [`StoredProgress::perhaps_begun`]
-    /// is set. Fails if an owner under a newer epoch already writes the result.
+    /// copy on any of these nodes. Only copies from `epoch` or an older epoch count. If no copy is found, the result
+    /// starts from the beginning. Fails if an owner under a newer epoch already writes the result.
     async fn replicated_writer(
         &self,
         job: JobId,

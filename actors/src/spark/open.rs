@@ -20,6 +20,8 @@ const APP_ID: &str = "spark.app.id";
 /// Setting: how long Spark remembers the ids of ended operations. A Spark without this setting does not
 /// remember them.
 const OPERATION_MEMORY: &str = "spark.connect.session.inactiveOperations.cacheExpiration";
+/// A shorter memory counts as none. Libra sends an operation again for 4 minutes, and the request can arrive late.
+const MIN_OPERATION_MEMORY_MS: u64 = 5 * 60_000;
 /// Setting: how long Spark keeps a session without calls.
 const SESSION_TIMEOUT: &str = "spark.connect.session.manager.defaultSessionTimeout";
 /// The first Spark release that remembers the ids of ended operations.
@@ -83,9 +85,11 @@ impl Client {
         let settings = session.config_get(&keys).await?;
         let setting = |key| settings.get(key).map(String::as_str).unwrap_or_default();
         incarnation.app_id = setting(APP_ID).to_owned();
-        let has_memory = settings.contains_key(OPERATION_MEMORY);
+        let has_memory = time_text::millis(setting(OPERATION_MEMORY), "min")
+            .is_some_and(|ms| ms >= MIN_OPERATION_MEMORY_MS);
         incarnation.remembers_operations = has_memory && is_remembering_spark(&incarnation);
-        incarnation.session_timeout_ms = time_text::millis(setting(SESSION_TIMEOUT)).unwrap_or(0);
+        incarnation.session_timeout_ms =
+            time_text::millis(setting(SESSION_TIMEOUT), "ms").unwrap_or(0);
         session.config_set(conf).await?;
         if let Some(address) = ui::UiAddress::of(&settings) {
             incarnation.silent_ui = address.authority();

@@ -1,17 +1,18 @@
 //! Durations as Spark writes them in its settings: `3600000ms`, `60m`, `1h`, or a bare number.
 
-/// Converts a duration to milliseconds. A number without a unit is in milliseconds. `None` if the text is no
+/// Converts a duration to milliseconds. A number without a unit is in `default_unit`. `None` if the text is no
 /// duration, or negative (Spark's way to say "no limit").
-pub(super) fn millis(text: &str) -> Option<u64> {
+pub(super) fn millis(text: &str, default_unit: &str) -> Option<u64> {
     let text = text.trim();
     let end = text
         .find(|c: char| !c.is_ascii_digit())
         .unwrap_or(text.len());
     let (digits, unit) = text.split_at(end);
     let number: u64 = digits.parse().ok()?;
+    let unit = if unit.is_empty() { default_unit } else { unit };
     let unit = match unit {
         "us" => return Some(number / 1_000),
-        "" | "ms" => 1,
+        "ms" => 1,
         "s" => 1_000,
         "m" | "min" => 60_000,
         "h" => 3_600_000,
@@ -45,7 +46,8 @@ mod tests {
             ("99999999999999999999s", None),
             ("9999999999999999999d", None),
         ] {
-            assert_eq!(millis(text), expected, "{text}");
+            assert_eq!(millis(text, "ms"), expected, "{text}");
         }
+        assert_eq!(millis("30", "min"), Some(1_800_000));
     }
 }

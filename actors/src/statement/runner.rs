@@ -230,7 +230,7 @@ impl Runner {
             RecoveryState {
                 fresh: self.fresh,
                 remembers_operations: self.remembers_operations,
-                seen: stored.begun || stored.perhaps_begun,
+                seen: stored.begun,
                 stored_whole: stored.complete || stored.truncated,
                 only_reads: self.effect() == Effect::Nothing,
                 session_continues: self.session_continues,

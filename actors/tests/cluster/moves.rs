@@ -77,37 +77,6 @@ async fn one_that_never_arrived_is_sent_with_its_own_id() {
     assert_eq!(fixture.spark.calls(), [reattach, asked, sent]);
 }
 
-/// No stored response was found, but one of the replicas is down. So the whole result is read from Spark. If
-/// Spark does not know the statement, it is not sent again.
-#[tokio::test]
-async fn what_is_perhaps_stored_where_nobody_answers_is_had_from_spark_or_not_at_all() {
-    for known in [true, false] {
-        let fixture = Fixture::with_session(2).await;
-        fixture.registry.run(1);
-        fixture.store.silence_a_replica();
-        if known {
-            fixture.spark.know(1);
-        }
-        let _node = fixture.start(None).await;
-        fixture.registry.move_to(1);
-        if known {
-            until("it is attached", || fixture.spark.is_attached(1)).await;
-            assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
-        }
-        until("its end is committed", || !ends(&fixture).is_empty()).await;
-        let class = ends(&fixture)[0].error.clone().unwrap_or_default();
-        let expected = if known { "" } else { "LIBRA_OUTCOME_UNKNOWN" };
-        assert_eq!(class.error_class, expected);
-        let calls = fixture.spark.calls();
-        assert_eq!(calls[0], Call::Reattach(operation(1), None));
-        let sql = Call::Execute(operation(1), "SELECT 1".to_owned());
-        assert!(
-            !calls.contains(&sql) && !calls.contains(&Call::Interrupt),
-            "{calls:?}"
-        );
-    }
-}
-
 /// By the registry clock, the statement has been running for four minutes, although this node's own clock is
 /// behind. So it is not sent again.
 #[tokio::test]

@@ -23,8 +23,6 @@ pub(crate) struct Store {
 struct Inner {
     appended: BTreeMap<JobId, Responses>,
     superseded: bool,
-    /// A node that may have responses does not answer.
-    silent: bool,
     /// The first step that the disk refuses.
     full_at: Option<Step>,
 }
@@ -57,11 +55,6 @@ impl Store {
         inner.appended.get(&JobId(job)).cloned().unwrap_or_default()
     }
 
-    /// From now on, a node that may have responses does not answer.
-    pub(crate) fn silence_a_replica(&self) {
-        self.inner.lock().unwrap().silent = true;
-    }
-
     /// From now on, the disk is full for this step and all later ones. `None` = it has space.
     pub(crate) fn fill(&self, first: Option<Step>) {
         self.inner.lock().unwrap().full_at = first;
@@ -85,7 +78,6 @@ impl ResultStorePort for Store {
         let last_response_id = before.and_then(|all| all.last()).map(|(_, id)| id.clone());
         let stored = StoredProgress {
             begun: last_response_id.is_some(),
-            perhaps_begun: last_response_id.is_none() && inner.silent,
             last_response_id,
             ..StoredProgress::default()
         };

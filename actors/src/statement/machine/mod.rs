@@ -4,8 +4,8 @@
 //! PURE: no runtime, no clock, no network; times are arguments.
 //!
 //! **Invariant:** an operation is sent to Spark again only with its own id, and only if three conditions hold. The
-//! server remembers ids. No response to the operation was ever received. Spark certainly has not forgotten the id yet
-//! ([`Limits::resend_within_ms`]).
+//! server remembers ids. It certainly has not forgotten this id yet ([`Limits::resend_within_ms`]). This node knows of
+//! no response to the operation.
 
 mod repeats;
 mod terms;

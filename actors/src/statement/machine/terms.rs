@@ -43,8 +43,8 @@ pub struct RecoveryState {
     pub fresh: bool,
     /// Whether Spark refuses to run an operation id twice, even after the first operation was released.
     pub remembers_operations: bool,
-    /// Whether a response is stored, or may be stored on a node that does not answer. If so, Spark may have
-    /// received the statement.
+    /// Whether a stored response was found, which proves that Spark has received the statement. `false` proves
+    /// nothing: a dead node can have had the only copy.
     pub seen: bool,
     /// Whether the stored result is complete, or was cut at a limit. If so, nothing more is read from Spark.
     pub stored_whole: bool,

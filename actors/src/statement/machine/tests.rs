@@ -134,14 +134,9 @@ fn nothing_is_sent_again_once_a_response_was_seen() {
     );
 }
 
-/// Responses may be stored on a node that does not answer. Either Spark still has the whole result, or the
-/// result is lost.
+/// No stored response was found. Spark has the whole result, only its end, or nothing.
 #[test]
-fn what_may_have_been_seen_is_taken_from_its_first_response_on() {
-    let perhaps = RecoveryState {
-        seen: true,
-        ..RECOVERED
-    };
+fn a_recovered_result_is_read_from_its_first_response() {
     let rows = [
         (Event::Attached, Action::Read, ""),
         (
@@ -154,7 +149,7 @@ fn what_may_have_been_seen_is_taken_from_its_first_response_on() {
         (Event::Failed(Failure::NotFound), Action::AskStatus, ""),
     ];
     for (event, expected, class) in rows {
-        let mut machine = machine(perhaps);
+        let mut machine = machine(RECOVERED);
         assert_eq!(machine.on(Event::Begin, at(0)), Action::Reattach);
         let action = machine.on(event, at(1));
         assert_eq!(class_of(&action), class);

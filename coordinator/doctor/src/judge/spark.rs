@@ -218,7 +218,8 @@ fn memory(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
                 "{name} does not remember operation ids: if the outcome of a statement is unknown, \
                  Libra does not send it again (at most once)"
             ),
-            "Spark 4.1 and newer remember them",
+            "use Spark 4.1 or newer, and keep \
+             spark.connect.session.inactiveOperations.cacheExpiration at 5m or more",
         );
     }
 }

@@ -23,5 +23,4 @@ mod tests;
 pub(crate) use copy_file::CopyLength;
 pub use fetch::CopyError;
 pub(crate) use receive::{IncomingCopy, ReceiveError};
-pub(crate) use search::EarlierResponses;
 pub(crate) use set::Copies;

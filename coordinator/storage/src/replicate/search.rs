@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a statement runs only once, so the copies of all epochs start with the same bytes, and the new owner
 //! continues with the longest copy. If no copy is found but a node did not answer, that node may have a copy. Then the
-//! new owner reads the whole result from Spark again, but never sends the statement again.
+//! new owner reads the whole result from Spark again.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -31,15 +31,6 @@ const MAX_WAIT_WITH_COPY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Whether this node now has all of Spark's responses that earlier owners of the session have stored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EarlierResponses {
-    /// This node has all stored responses, or no node has stored any.
-    Known,
-    /// This node has no stored responses, but a node that did not answer may have some.
-    Uncertain,
-}
-
 /// A copy that was found, and the node that has the copy: `None` = this node.
 #[derive(Debug, Clone, Copy)]
 struct StoredCopy {
@@ -58,7 +49,7 @@ impl ResultStore {
         job: JobId,
         epoch: Epoch,
         nodes: &[NodeId],
-    ) -> Result<EarlierResponses, StoreError> {
+    ) -> Result<(), StoreError> {
         let here = self.find(job, epoch).await.map_err(|error| match error {
             ReceiveError::Superseded { job, epoch } => StoreError::Superseded { job, epoch },
             ReceiveError::Busy { .. }
@@ -74,7 +65,6 @@ impl ResultStore {
                 tracing::warn!(job_id = %job, epoch = epoch.0, silent,
                     "no copy of the result found, but some nodes did not answer; trying to get it \
                      from Spark again");
-                return Ok(EarlierResponses::Uncertain);
             }
         }
         self.take_longest(job, epoch, found).await
@@ -85,23 +75,22 @@ impl ResultStore {
         job: JobId,
         epoch: Epoch,
         mut copies: Vec<StoredCopy>,
-    ) -> Result<EarlierResponses, StoreError> {
+    ) -> Result<(), StoreError> {
         // Sorts the best copy to the end: the longest one. Among equally long copies, this node's own copy is better,
         // and best if it already has the right epoch.
         copies.sort_by_key(|copy| {
             let here = copy.node.is_none();
             (copy.file.length, here, here && copy.file.epoch == epoch.0)
         });
-        let mut earlier = EarlierResponses::Known;
         for copy in copies.into_iter().rev() {
             if copy.node.is_none() && copy.file.epoch == epoch.0 {
-                return Ok(EarlierResponses::Known);
+                return Ok(());
             }
             match self.fetch(copy.file, copy.node, epoch, true).await {
                 Ok(()) => {
                     tracing::info!(job_id = %job, epoch = epoch.0, from = ?copy.node, bytes = copy.file.length,
                         "continuing with a copy of the result");
-                    return Ok(EarlierResponses::Known);
+                    return Ok(());
                 }
                 // This node's disk is probably full. Return the error, so that the session moves to a node that has
                 // room for the copy. Without the copy, this node would have to read the whole result from Spark again.
@@ -112,11 +101,10 @@ impl ResultStore {
                 Err(error) => {
                     tracing::warn!(job_id = %job, found = ?copy, %error,
                         "cannot use a copy of the result");
-                    earlier = EarlierResponses::Uncertain;
                 }
             }
         }
-        Ok(earlier)
+        Ok(())
     }
 
     /// The longest valid copy of a job's result on this disk, in any epoch up to `epoch`. `None` = there is no copy.

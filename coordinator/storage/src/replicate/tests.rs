@@ -376,7 +376,7 @@ async fn the_longest_copy_is_gone_on_with_whatever_its_epoch() {
 }
 
 #[tokio::test]
-async fn that_nothing_is_stored_is_believed_only_of_those_who_say_so() {
+async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     let (_, nodes) = nodes(3, UNLIMITED).await;
     let writer = open(&nodes[0], ONE, &on(&[1, 2, 3], false)).await;
     assert_eq!(
@@ -393,15 +393,11 @@ async fn that_nothing_is_stored_is_believed_only_of_those_who_say_so() {
         waited > Duration::from_secs(4) && waited < Duration::from_secs(7),
         "{waited:?}"
     );
-    let perhaps = StoredProgress {
-        perhaps_begun: true,
-        ..StoredProgress::default()
-    };
-    assert_eq!(writer.stored(), &perhaps, "node 2 may have something");
+    assert_eq!(writer.stored(), &StoredProgress::default());
     // Spark still had the whole result, so the unknown copy does not matter.
     append(&mut *writer, &responses(2, 10)).await;
     writer.sync().await.unwrap();
-    assert!(writer.stored().complete && !writer.stored().perhaps_begun);
+    assert!(writer.stored().complete);
     drop(writer);
     for node in &nodes {
         node.store.remove(JOB).await.unwrap();
@@ -415,7 +411,6 @@ async fn that_nothing_is_stored_is_believed_only_of_those_who_say_so() {
     let begun = Instant::now();
     let writer = open(&nodes[0], Epoch(4), &on(&[1, 2, 3], false)).await;
     assert_eq!(writer.stored().rows, 10);
-    assert!(!writer.stored().perhaps_begun);
     assert!(
         begun.elapsed() < Duration::from_millis(2_500),
         "{:?}",
@@ -435,7 +430,7 @@ async fn that_nothing_is_stored_is_believed_only_of_those_who_say_so() {
 
 /// The other node reports its copy, but its connection breaks before the copy is fetched.
 #[tokio::test]
-async fn a_copy_that_is_found_and_cannot_be_had_is_perhaps_all_there_is() {
+async fn a_result_starts_again_if_its_copy_cannot_be_fetched() {
     let (_, nodes) = nodes(2, UNLIMITED).await;
     let mut writer = open(&nodes[1], ONE, &on(&[2], true)).await;
     append(&mut *writer, &responses(1, LONG)[..2]).await;
@@ -445,8 +440,7 @@ async fn a_copy_that_is_found_and_cannot_be_had_is_perhaps_all_there_is() {
     nodes[1].link.die_after(16 << 10);
     let writer = open(&nodes[0], TWO, &on(&[1, 2], false)).await;
     assert!(nodes[1].link.is_dead());
-    let stored = writer.stored();
-    assert_eq!((stored.begun, stored.perhaps_begun), (false, true));
+    assert_eq!(writer.stored(), &StoredProgress::default());
 }
 
 /// The copy is needed, because Spark may no longer have the data for starting the result again. Another node may have

@@ -25,7 +25,6 @@ use libra_actors::ports::{ReplicationOptions, ResultStorePort, ResultWriter, Sto
 use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId};
 
-use crate::replicate::EarlierResponses;
 use crate::store::ResultStore;
 use file::Target;
 use writer::Writer;
@@ -43,17 +42,14 @@ impl ResultStorePort for ResultStore {
         epoch: Epoch,
         copying: &ReplicationOptions,
     ) -> Result<Box<dyn ResultWriter>, StoreError> {
-        let earlier = if copying.fresh {
-            if !self.fence().accept_only_from(job, epoch) {
-                return Err(StoreError::Superseded { job, epoch });
-            }
-            EarlierResponses::Known
-        } else {
+        if !copying.fresh {
             self.continue_longest_copy(job, epoch, &copying.nodes)
-                .await?
-        };
+                .await?;
+        } else if !self.fence().accept_only_from(job, epoch) {
+            return Err(StoreError::Superseded { job, epoch });
+        }
         let target = target(self, job, epoch, copying);
-        let writer = Writer::open(self.clone(), target, copying, earlier).await?;
+        let writer = Writer::open(self.clone(), target, copying).await?;
         Ok(Box::new(writer))
     }
 

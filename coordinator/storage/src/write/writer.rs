@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use super::contents;
 use super::file::{Open, ResultFile, Target};
 use super::tail::Tail;
-use crate::replicate::{Copies, EarlierResponses};
+use crate::replicate::Copies;
 use crate::store::growth::Growth;
 use crate::store::{Interrupted, ResultStore};
 
@@ -39,8 +39,6 @@ pub(crate) struct Writer {
     /// `None` while a call uses the file. Stays `None` if that call was dropped.
     file: Option<Box<ResultFile>>,
     stored: StoredProgress,
-    /// Whether another node may have stored responses that this node does not know of.
-    perhaps_begun: bool,
     syncing: Option<Syncing>,
     /// Tells readers how far the result is written.
     growth: Arc<watch::Sender<Growth>>,
@@ -62,7 +60,6 @@ impl Writer {
         store: ResultStore,
         target: Target,
         copying: &ReplicationOptions,
-        earlier: EarlierResponses,
     ) -> Result<Self, StoreError> {
         let (job, epoch) = (target.job, target.epoch);
         let may_be_small = copying.fresh && target.max_inline_bytes > 0;
@@ -81,11 +78,9 @@ impl Writer {
             copies: None,
             file: None,
             stored: StoredProgress::default(),
-            perhaps_begun: earlier == EarlierResponses::Uncertain,
             syncing: None,
             tail: None,
         };
-        writer.note(StoredProgress::default());
         writer.start_copies(&file);
         writer.return_file(file);
         Ok(writer)
@@ -178,17 +173,9 @@ impl Writer {
             growth.tail = tail;
         });
         if file.is_synced() {
-            self.note(file.progress());
+            self.stored = file.progress();
         }
         self.file = Some(file);
-    }
-
-    fn note(&mut self, progress: StoredProgress) {
-        let perhaps_begun = self.perhaps_begun && !progress.begun;
-        self.stored = StoredProgress {
-            perhaps_begun,
-            ..progress
-        };
     }
 
     /// Starts a background sync, if enough bytes are unsynced.
@@ -219,7 +206,7 @@ impl Writer {
             file.end_sync(outcome)?;
         }
         if let Some(syncing) = syncing {
-            self.note(syncing.progress);
+            self.stored = syncing.progress;
         }
         Ok(())
     }
@@ -364,7 +351,7 @@ impl ResultWriter for Writer {
         {
             let manifest = file.seal_inline()?;
             let (progress, cached) = (file.progress(), file.cache_entry());
-            self.note(progress);
+            self.stored = progress;
             self.store.remember(self.job, &manifest, cached);
             return Ok(manifest);
         }

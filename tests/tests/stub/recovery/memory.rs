@@ -107,6 +107,15 @@ async fn a_server_without_a_memory_is_never_sent_an_id_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_with_a_short_memory_is_never_sent_an_id_again() -> Result<()> {
+    let spark = Settings {
+        operation_memory_ms: 0,
+        ..forgetful(Profile::Spark43, 0)
+    };
+    check_dropped(spark, "writes=1 delay_ms=50", "LIBRA_OUTCOME_UNKNOWN").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spark_3_5_is_never_sent_an_id_again() -> Result<()> {
     let spark = forgetful(Profile::Spark35, 0);
     check_dropped(spark, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await

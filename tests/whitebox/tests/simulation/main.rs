@@ -52,6 +52,7 @@ scripts! {
     safeties::an_owner_dies_after_the_end,
     safeties::more_is_submitted_than_may_run,
     safeties::the_clock_is_set_back,
+    scenarios::a_write_that_was_never_sent_runs_though_a_replica_is_down,
     scenarios::spark_is_cut_off,
     scenarios::the_leader_is_cut_off,
     scenarios::the_owner_crashes,

@@ -94,6 +94,27 @@ pub(crate) async fn the_owner_crashes(world: World) -> Result<()> {
     Ok(())
 }
 
+/// The owner dies before Spark has got a write. It comes back, but the other node for the result stays down.
+pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
+    world: World,
+) -> Result<()> {
+    let leader = world.ready().await?;
+    let owner = others(leader)[0];
+    let session = world.session_owned_by(owner).await?;
+    turmoil::partition(host(owner), spark::HOST);
+    let code = "/* stub: writes=1 */ INSERT INTO t SELECT 'never sent'";
+    let job = world.accepted(leader, &session, code).await?;
+    let replica = || async { Ok(world.read(leader, job).await??.replicas.get(1).copied()) };
+    let replica = world.until_some("the write is running", replica).await?;
+    world.crash(owner).await;
+    world.crash(replica).await;
+    ensure!(world.ran("never sent").is_empty(), "Spark has got it");
+    turmoil::repair(host(owner), spark::HOST);
+    world.bounce(owner).await;
+    world.succeeds(owner, job).await?;
+    world.ran_once("never sent")
+}
+
 /// The owner of a session is cut off from the other nodes but not from Spark. It must stop by
 /// itself.
 async fn the_owner_is_cut_off(world: World, how: Cut) -> Result<()> {
