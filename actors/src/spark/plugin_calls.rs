@@ -272,14 +272,14 @@ impl Client {
         self.has_feature(RESERVES_FEATURE).await
     }
 
-    /// A text that is equal for servers with the same tables. `None` if the server has a catalog of its own, or if its
-    /// plug-in does not say.
+    /// A text that is equal for servers with the same tables. It is empty if the server has a catalog of its own.
+    /// `None` if its plug-in does not say.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
-        let id = self.ask_if_supported::<String>(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned());
-        Ok(id.await?.filter(|it| !it.is_empty()))
+        self.ask_if_supported(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned())
+            .await
     }
 
     /// The version of Spark. `None` if it has no plug-in that tells it.

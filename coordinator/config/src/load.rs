@@ -37,6 +37,8 @@ pub struct LoadOptions {
     pub config_path: Option<PathBuf>,
     /// Each `--set key=value`, in order. Later values override earlier ones.
     pub set: Vec<String>,
+    /// Values in the form of `set` that replace built-in defaults. All other sources override them.
+    pub defaults: Vec<String>,
     /// Environment variables: name and value. Those named `LIBRA_*` are settings, unless their value is empty.
     /// Placeholders can use all variables.
     pub env: Vec<(String, String)>,
@@ -71,6 +73,7 @@ impl Config {
         for (path, text) in options.set.iter().filter_map(|it| it.split_once('=')) {
             placeholders.add_set_value(path, text);
         }
+        set_layer(&mut binder, &placeholders, &options.defaults);
         let file = find_file(&options);
         if let Some(path) = &file {
             file_layer(&mut binder, &mut placeholders, path)?;

@@ -25,6 +25,7 @@ fn load_from(folder: &TempDir, env: &[(&str, &str)], set: &[&str]) -> Result<Loa
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect(),
         folder: folder.path().to_owned(),
+        defaults: Vec::new(),
     })
     .map_err(|e| {
         let prefix = format!("{}/", folder.path().display());

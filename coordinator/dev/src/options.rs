@@ -37,23 +37,6 @@ Options:
 /// Maximum number of coordinators. More would be of no use on one machine.
 const MAX_NODES: u8 = 9;
 
-/// The beginning of the configuration keys of server groups.
-const SERVER_GROUPS: &str = "spark.server-groups";
-/// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
-const ELASTIC_GROUP: [&str; 10] = [
-    "min=0",
-    "max=3",
-    "spare=0",
-    "idle-minutes=1",
-    "max-age-hours=24",
-    "slots=3",
-    // One executor, with a core for each slot. One of each is reserved for the pool `interactive`.
-    "config.spark.executor.instances=1",
-    "config.spark.executor.cores=3",
-    "config.spark.cores.max=3",
-    "config.spark.default.parallelism=2",
-];
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) nodes: NonZeroU8,
@@ -70,7 +53,7 @@ pub(crate) struct Options {
     pub(crate) warehouse: Option<String>,
     pub(crate) jar_repository: Option<String>,
     pub(crate) config: Option<PathBuf>,
-    /// The settings of `--elastic`, the values of `--set`, and then the settings from
+    /// The values of `--set`, and then the settings from
     /// `--port`, `--mode`, `--data-dir` and `--isolated`.
     pub(crate) set: Vec<OsString>,
 }
@@ -189,13 +172,12 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
     );
     options.set.append(&mut own_settings);
     if options.elastic {
-        add_server_group(&mut options)?;
+        check_elastic(&options)?;
     }
     Ok(Parsed::Run(Box::new(options)))
 }
 
-/// Puts the settings of `--elastic` first, so that those of `--set` win.
-fn add_server_group(options: &mut Options) -> Result<()> {
+fn check_elastic(options: &Options) -> Result<()> {
     for (other, is_given) in [
         ("--isolated", options.isolated),
         ("--spark-remote", options.spark_remote.is_some()),
@@ -206,8 +188,6 @@ fn add_server_group(options: &mut Options) -> Result<()> {
             "--elastic launches shared Spark servers: leave out {other}"
         );
     }
-    let group = ELASTIC_GROUP.map(|setting| format!("{SERVER_GROUPS}.default.{setting}").into());
-    options.set.splice(..0, group);
     Ok(())
 }
 
@@ -297,17 +277,6 @@ pub(crate) mod tests {
         ];
         assert_eq!(options.set, expected);
         assert_eq!(options.nodes.get(), 1);
-    }
-
-    #[test]
-    fn set_wins_over_the_server_group_of_elastic() {
-        let max = "spark.server-groups.default.max=";
-        let options = parsed(&["--set", &format!("{max}2"), "--elastic"]).unwrap();
-        let values = options
-            .set
-            .iter()
-            .filter_map(|it| it.to_str()?.strip_prefix(max));
-        assert_eq!(values.collect::<Vec<_>>(), ["3", "2"]);
     }
 
     #[test]

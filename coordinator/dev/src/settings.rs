@@ -14,6 +14,20 @@ use crate::say;
 /// plug-in. Sessions can then keep the file list of a table until a program writes the table
 /// (coordinator/spark-plugin/README.md).
 pub(crate) const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";
+/// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
+const ELASTIC_GROUP: [&str; 10] = [
+    "min=0",
+    "max=3",
+    "spare=0",
+    "idle-minutes=1",
+    "max-age-hours=24",
+    "slots=3",
+    // One executor, with a core for each slot. One of each is reserved for the pool `interactive`.
+    "config.spark.executor.instances=1",
+    "config.spark.executor.cores=3",
+    "config.spark.cores.max=3",
+    "config.spark.default.parallelism=2",
+];
 
 /// The part of the configuration that `libra dev` needs.
 #[derive(Debug)]
@@ -129,8 +143,11 @@ impl Settings {
     }
 }
 
-/// Adds `--config` and `--set` to the command, as the user has given them.
+/// Adds `--config` and `--set` to the command, as the user has given them. They override the settings of `--elastic`.
 pub(crate) fn add_configuration(command: &mut Command, options: &Options) {
+    if options.elastic {
+        command.args(ELASTIC_GROUP.map(|it| format!("--default=spark.server-groups.default.{it}")));
+    }
     if let Some(file) = &options.config {
         command.arg("--config").arg(file);
     }

@@ -19,11 +19,13 @@ use libra_proto::registry::{
     Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{JobId, parked_endpoint};
+use libra_proto::types::{JobId, SessionId, parked_endpoint};
 use libra_raft::registry::Registry;
-use libra_service::{BackgroundService, Endpoints, RaftRegistry, exit_on_panic, reasons_to_stay};
+use libra_service::{
+    BackgroundService, Endpoints, GroupLoad, RaftRegistry, exit_on_panic, reasons_to_stay,
+};
 use libra_storage::live::LiveStatuses;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
@@ -34,8 +36,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
-/// Maximum number of this node's sessions that leave one working server at the same time.
-const MAX_MOVES: usize = 8;
+/// Maximum number of this node's sessions that are on their way from one drained server. More would crowd its
+/// replacement with restores. The leader limits the moves for load.
+const MAX_DRAINING_SESSIONS: usize = 2;
+const ARRIVAL_POLL: Duration = Duration::from_millis(50);
 /// The warm-up of a shared server is short, because users may already work there.
 const WARM_UP_ROUNDS: usize = 3;
 
@@ -57,6 +61,7 @@ pub(crate) async fn run(
         endpoints: service.options().endpoints.clone(),
         service,
         moves: BTreeMap::new(),
+        tried_at: BTreeMap::new(),
         live,
         options,
         refusing: BTreeMap::new(),
@@ -81,6 +86,8 @@ struct Servers {
     service: BackgroundService,
     /// The sessions that are leaving a server that works. Each has a task, so a slow server delays no other session.
     moves: BTreeMap<String, Move>,
+    /// When each session that should leave has last tried to. Moves that fail again and again must not block the others.
+    tried_at: BTreeMap<String, Instant>,
     registry: RaftRegistry,
     endpoints: Endpoints,
     live: LiveStatuses,
@@ -218,16 +225,20 @@ impl Servers {
     fn start_moves(&mut self) {
         self.moves.retain(|_, it| !it.task.is_finished());
         let (node, now_ms) = (self.registry.node_id(), self.service.now_ms());
-        let leaving: Vec<String> = self.registry.view(|registry| {
+        let leaving: BTreeSet<String> = self.registry.view(|registry| {
             let owned = registry.sessions_owned_by(node);
             let leaving =
                 owned.filter(|it| it.pending_move(now_ms).is_some() || is_drained(registry, it));
             leaving.map(|it| it.session_id.clone()).collect()
         });
+        self.tried_at.retain(|id, _| leaving.contains(id));
+        let mut leaving = Vec::from_iter(leaving);
+        leaving.sort_by_key(|id| self.tried_at.get(id));
         for id in leaving {
             if !self.moves.contains_key(&id)
                 && let Some(started) = self.start_move(&id, now_ms)
             {
+                self.tried_at.insert(id.clone(), Instant::now());
                 self.moves.insert(id, started);
             }
         }
@@ -235,10 +246,10 @@ impl Servers {
 
     /// `None` if the session cannot move now.
     fn start_move(&self, id: &str, now_ms: u64) -> Option<Move> {
-        let view = self.registry.session(&id.parse().ok()?)?;
+        let id = id.parse().ok()?;
+        let view = self.registry.session(&id)?;
         let from = view.session.endpoint.clone();
-        let leaving = self.moves.values().filter(|it| it.from == from).count();
-        if leaving >= MAX_MOVES || !self.endpoints.accepts_connections(&from) {
+        if !self.endpoints.accepts_connections(&from) {
             return None;
         }
         let (to, reason) = self.destination(&view.session, now_ms)?;
@@ -256,7 +267,11 @@ impl Servers {
             .client(&from)?
             .session(view.session.incarnation.as_ref()?);
         let target = to.clone();
-        let leave = async move { handover.leave(&view, &spark, &target, &reason).await };
+        let leave = async move {
+            handover.leave(&view, &spark, &target, &reason).await;
+            let limit = Duration::from_millis(GroupLoad::ARRIVAL_TIMEOUT_MS);
+            let _ = timeout(limit, handover.until_restored(&id)).await;
+        };
         let task = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("session-move", leave)));
         Some(Move { from, to, task })
     }
@@ -265,6 +280,10 @@ impl Servers {
     fn destination(&self, session: &SessionRecord, now_ms: u64) -> Option<(String, String)> {
         let from = &session.endpoint;
         if self.registry.view(|it| is_drained(it, session)) {
+            let leaving = self.moves.values().filter(|it| it.from == *from);
+            if leaving.count() >= MAX_DRAINING_SESSIONS {
+                return None;
+            }
             let arriving: Vec<&str> = self.moves.values().map(|it| it.to.as_str()).collect();
             return Some((
                 self.endpoints.other_than(from, &arriving)?,
@@ -386,6 +405,17 @@ impl Handover {
         }
     }
 
+    async fn until_restored(&self, id: &SessionId) {
+        let is_restoring =
+            |it: &SessionRecord| it.state() == SessionState::Starting && !it.is_parked();
+        while self
+            .registry
+            .view(|it| it.session(id).is_some_and(is_restoring))
+        {
+            sleep(ARRIVAL_POLL).await;
+        }
+    }
+
     /// The running statements that Spark has received before it began to refuse the session's calls. `None` if one of
     /// them cannot be left behind, or if Spark does not say which it has received.
     async fn received_statements(
@@ -463,7 +493,7 @@ fn can_leave(view: &SessionView, to: &str, can_stay: impl Fn(&StatementRecord) -
         && session
             .incarnation
             .as_ref()
-            .is_some_and(supports_operation_status);
+            .is_some_and(|it| it.remembers_operations && supports_operation_status(it));
     session.state() == SessionState::Open
         && session.keeps_state
         // A move also restarts the runners of the statements that an earlier move has left behind.

@@ -61,6 +61,9 @@ pub(super) struct ConfigArguments {
     /// Sets a key of the configuration; overrides the file and the environment.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(super) set: Vec<String>,
+    /// For `libra dev`: like `--set`, but the file and the environment override it.
+    #[arg(long = "default", hide = true)]
+    defaults: Vec<String>,
     /// The format of log lines (`libra.log.format`).
     #[arg(long)]
     pub(super) log_format: Option<LogFormat>,
@@ -105,6 +108,7 @@ impl ConfigArguments {
         LoadOptions {
             config_path: self.config,
             set,
+            defaults: self.defaults,
             env: env.collect(),
             folder: PathBuf::new(),
         }

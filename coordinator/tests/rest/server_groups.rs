@@ -28,6 +28,10 @@ fn launching() -> Config {
     config
 }
 
+fn query_in(pool: &str) -> String {
+    json!({ "code": "SELECT 1", "pool": pool }).to_string()
+}
+
 /// Starts a node with the group `bi`.
 async fn node_with(settings: &str) -> TestNode {
     let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), launching()).await;
@@ -298,6 +302,76 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
         "<svg",
     ] {
         assert!(shown.text().contains(part), "{part}: {}", shown.text());
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_group_needs_a_catalog_and_on_standalone_a_size() {
+    let mut config = launching();
+    config.spark.launch.master = Some("spark://127.0.0.1:1".to_owned());
+    config.spark.catalog.metastore = None;
+    let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), config).await;
+    let mut body = json!({ "config": {} });
+    for (missing, key, value) in [
+        (
+            "spark.catalog",
+            "spark.hadoop.hive.metastore.uris",
+            "thrift://127.0.0.1:1",
+        ),
+        ("config.spark.cores.max", "spark.cores.max", "2"),
+    ] {
+        let refused = node.client.put(BI, &body.to_string()).await;
+        assert_eq!(refused.json["errors"][0]["field"], missing);
+        body["config"][key] = json!(value);
+    }
+    assert_eq!(node.client.put(BI, &body.to_string()).await.status, 201);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_session_refuses_a_pool_of_another_group() {
+    let node = node_with("{}").await;
+    let (client, path) = (&node.client, "/api/v1/sessions/ann/statements?wait=0");
+    client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
+    assert_eq!(
+        client.post(path, &query_in("interactive")).await.status,
+        202
+    );
+    client
+        .post(path, &query_in("default"))
+        .await
+        .assert_problem(400, "other-server-group");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn each_group_has_its_own_shared_default_session() {
+    let mut config = launching();
+    config.session.mode = Mode::Shared;
+    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+    let (client, path) = (&node.client, "/api/v1/sessions/default/statements?wait=0");
+    node.make_session("default").await;
+    client.put(BI, "{}").await;
+    client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
+    for (pool, session) in [("interactive", "default.bi"), ("default", "default")] {
+        let accepted = client.post(path, &query_in(pool)).await;
+        assert_eq!(accepted.json["sessionId"], session, "{}", accepted.text());
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
+    let node = node_with("{}").await;
+    let (server, caller) = (launch(&node).await, node.service.caller(Instant::now()));
+    for (reported, lacks) in [(None, false), (Some("sales"), false), (Some(""), true)] {
+        node.service
+            .options()
+            .endpoints
+            .set_catalog(&server.id, reported);
+        let groups = node.service.server_groups(&caller).await.unwrap();
+        assert_eq!(groups[1].lacks_shared_catalog, lacks, "{reported:?}");
     }
     node.stop().await;
 }

@@ -288,11 +288,9 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);
     let api = Api::new(&format!("http://127.0.0.1:{port}"))?;
-    let elastic = [
-        "--elastic",
-        "--set",
-        "spark.server-groups.default.idle-minutes=0.1",
-    ];
+    let file = folder.path().join("libra.yml");
+    std::fs::write(&file, "spark.server-groups.default: {idle-minutes: 0.1}")?;
+    let elastic = ["--elastic", &format!("--config={}", file.display())];
     for (name, own) in [
         ("elastic", &elastic[..]),
         ("plain", &["--spark-port", &spark]),
@@ -310,6 +308,13 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
             let group =
                 reqwest::get(format!("{}/api/v1/server-groups/default", api.base())).await?;
             let group: serde_json::Value = group.json().await?;
+            if name == "elastic" {
+                let settings = &group["settings"];
+                assert!(
+                    settings["idleMinutes"] == 0.1 && settings["max"] == 3,
+                    "{settings}"
+                );
+            }
             Ok(group["servers"].as_array().map(Vec::len) == Some(usize::from(name == "plain")))
         })
         .await?;

@@ -8,6 +8,7 @@ use libra_tests::harness::{
 };
 use libra_tests::scene::{TIME_LIMIT, sql};
 use libra_tests::stub::engine::Settings;
+use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::net::Mode;
 use libra_tests::stub::server::StubSpark;
 use serde_json::Value;
@@ -251,6 +252,50 @@ async fn sessions_leave_drained_endpoints_with_their_state_also_if_the_server_is
     let refused = api.run("large", &read, TIME_LIMIT).await?;
     assert_eq!(refused.error_class(), Some("LIBRA_SESSION_RESET"));
     assert_eq!(api.session("large").await?.stays, []);
+    Ok(())
+}
+
+#[tokio::test]
+async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()> {
+    let settings = Settings {
+        keeps_state: true,
+        ..Settings::default()
+    };
+    let old = StubSpark::start(settings.clone()).await?;
+    let (stubs, targets) = two_stubs(settings).await?;
+    let coordinator = Libra::on(&old.connection_string()).set("libra.session.mode", "ISOLATED");
+    let coordinator = coordinator.start().await?;
+    let api = &coordinator.api;
+    for number in 0..8 {
+        api.run(&format!("s{number}"), &sql(""), TIME_LIMIT).await?;
+    }
+    for (stub, target) in stubs.iter().zip(&targets) {
+        run_endpoints_command(&coordinator, &["add", target])
+            .await?
+            .expect(0)?;
+        until_endpoint_state(api, target, "UP").await?;
+        // A session opens with this call, so each restore takes a while.
+        stub.faults().add(Fault {
+            method: Method::AnalyzePlan,
+            delay_ms: 1_000,
+            lose: Lose::Nothing,
+            cut_after: None,
+            times: u32::MAX,
+        });
+    }
+    run_endpoints_command(&coordinator, &["drain", &old.connection_string()])
+        .await?
+        .expect(0)?;
+    let spread = until_some("all sessions to move", TIME_LIMIT, || async {
+        let listed: Value = api.get("sessions").await?.json(&[200])?;
+        let sessions = listed["sessions"].as_array().context("no sessions")?;
+        let count = |field, value: &str| sessions.iter().filter(|it| it[field] == value).count();
+        assert!(count("state", "starting") <= 2, "{listed}");
+        let spread = targets.each_ref().map(|it| count("endpoint", it));
+        Ok((spread[0] + spread[1] == 8).then_some(spread))
+    })
+    .await?;
+    assert!(spread.iter().all(|it| *it >= 3), "{spread:?}");
     Ok(())
 }
 

@@ -69,7 +69,16 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 add(Severity::Warning, what, &how_to_unpin(group, id));
             }
         }
-        if group.lacks_shared_catalog {
+        if group.lacks_shared_catalog && group.kind() == ServerGroupKind::Elastic {
+            add(
+                Severity::Warning,
+                format!(
+                    "each server of the server group {name} has a default catalog of its own, so a table that is \
+                     made there is gone when its session moves"
+                ),
+                "set spark.catalog.metastore, or name a shared catalog in spark.sql.defaultCatalog (deploy/docs/catalog.md)",
+            );
+        } else if group.lacks_shared_catalog {
             add(
                 Severity::Note,
                 format!(

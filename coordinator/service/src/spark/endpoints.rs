@@ -39,8 +39,8 @@ struct Inner {
     observer: Option<Arc<dyn CallObserver>>,
     /// What the plug-ins must know, by server group.
     states: Mutex<BTreeMap<String, Arc<PluginState>>>,
-    /// For each fixed server that shares its catalog, a number for that catalog.
-    catalogs: Mutex<BTreeMap<String, u64>>,
+    /// The id of the catalog of each server that has reported one.
+    catalogs: Mutex<BTreeMap<String, String>>,
     /// The result of the last attempt to connect, by the name of the endpoint.
     ports: Mutex<BTreeMap<String, PortState>>,
     /// Names of endpoints that accept connections but run nothing, each with the reason.
@@ -285,18 +285,29 @@ impl Endpoints {
             .retain(|name, _| names.contains(name));
     }
 
-    /// Records the catalog that a server reports. `None` = it shares its catalog with no other, or does not say.
+    /// Records the catalog that a server reports. Empty = it shares its catalog with no other; `None` = it does not say.
     pub fn set_catalog(&self, name: &str, id: Option<&str>) {
         let mut catalogs = self.0.catalogs.lock();
         match id {
-            Some(id) => catalogs.insert(name.to_owned(), xxhash_rust::xxh3::xxh3_64(id.as_bytes())),
+            Some(id) => catalogs.insert(name.to_owned(), id.to_owned()),
             None => catalogs.remove(name),
         };
     }
 
     /// A number that is equal for servers with the same catalog; see [`Self::set_catalog`].
     pub fn catalog(&self, name: &str) -> Option<u64> {
-        self.0.catalogs.lock().get(name).copied()
+        let catalogs = self.0.catalogs.lock();
+        let id = catalogs.get(name).filter(|it| !it.is_empty())?;
+        Some(xxhash_rust::xxh3::xxh3_64(id.as_bytes()))
+    }
+
+    /// Whether the server has reported that its default catalog lives in its own process.
+    pub(crate) fn has_own_catalog(&self, name: &str) -> bool {
+        self.0
+            .catalogs
+            .lock()
+            .get(name)
+            .is_some_and(String::is_empty)
     }
 
     /// Records the result of the last attempt to connect to an endpoint. Returns true if the result differs from the

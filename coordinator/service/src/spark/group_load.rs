@@ -10,8 +10,6 @@ use crate::spark::endpoints::Endpoints;
 
 /// A driver that has waited for less than this is just being scheduled.
 const NO_ROOM_AFTER_MS: u64 = 15_000;
-/// A session that takes longer to open on its next server no longer holds others back.
-const ARRIVAL_TIMEOUT_MS: u64 = 10_000;
 
 /// A group with shared servers, as the rule sees it.
 #[derive(Debug, Default)]
@@ -31,6 +29,9 @@ struct Reader<'a> {
 }
 
 impl GroupLoad {
+    /// A session that takes longer to open on its next server no longer holds others back.
+    pub const ARRIVAL_TIMEOUT_MS: u64 = 10_000;
+
     /// Reads the group. `Group::is_cluster_full` stays false, because it depends on the other groups.
     pub fn read(
         registry: &Registry,
@@ -156,7 +157,8 @@ impl Reader<'_> {
                 .iter()
                 .map(|pool| registry.free_slots(id, pool))
                 .collect(),
-            // The settings of an elastic group name one catalog.
+            // Sessions leave each elastic server sooner or later, so to hold them back would save no table.
+            // `doctor` warns if such a server has a catalog of its own.
             catalog: if record.is_fixed() {
                 self.endpoints.catalog(id)
             } else {
@@ -168,7 +170,8 @@ impl Reader<'_> {
     fn session(&self, record: &SessionRecord, demand: &SessionDemand) -> Session {
         let server = self.index_of(&record.endpoint);
         let placed_ago_ms = self.since(record.placed_at_ms);
-        let is_opening = record.incarnation.is_none() && placed_ago_ms < ARRIVAL_TIMEOUT_MS;
+        let is_opening =
+            record.incarnation.is_none() && placed_ago_ms < GroupLoad::ARRIVAL_TIMEOUT_MS;
         let target = server
             .and(record.pending_move(self.now_ms))
             .and_then(|it| self.index_of(it));

@@ -315,7 +315,12 @@ impl Reader<'_> {
             why,
             servers: servers.iter().map(|it| self.server(it)).collect(),
             parked_sessions: registry.live_sessions_at(&parked_endpoint(name)).count() as u64,
-            lacks_shared_catalog: settings.is_none() && self.lack_shared_catalog(&servers),
+            lacks_shared_catalog: match settings {
+                None => self.lack_shared_catalog(&servers),
+                Some(_) => servers
+                    .iter()
+                    .any(|it| it.is_elastic() && self.endpoints.has_own_catalog(&it.id)),
+            },
             lacks_shared_folder: settings
                 .is_some_and(|it| !it.exclusive && !has_shared_folder(self.config, &it.conf)),
             ..self.history(name).unwrap_or_default()

@@ -671,3 +671,30 @@ fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
         RejectionCode::StaleServer
     );
 }
+
+#[test]
+fn only_a_forced_replacement_cancels_a_stream() {
+    for force in [false, true] {
+        let mut bench = bench();
+        bench.add_ready_server();
+        bench.add_session("a", "bi-1");
+        bench.done(Kind::Submit(Submit {
+            forwarded: Some(Box::new(Forwarded {
+                starts_stream: true,
+                ..Forwarded::default()
+            })),
+            ..submit_to("a", "reports", "stream")
+        }));
+        bench.done(Kind::ReplaceServers(ReplaceServers {
+            server_group: "bi".to_owned(),
+            force,
+        }));
+        assert_eq!(
+            bench.statement(1).cancel_requested_at_ms,
+            0,
+            "it runs until the next server is warm"
+        );
+        bench.done(scale(ServerAction::Drained, "bi-1"));
+        assert_eq!(bench.statement(1).cancel_requested_at_ms > 0, force);
+    }
+}

@@ -314,16 +314,28 @@ def until_pinned(sessions):
     expect(is_pinned(), "a session has left its cache")
 
 
+def error_of(client):
+    try:
+        return client.run("SELECT name FROM mine")
+    except Exception as error:
+        return str(error)
+
+
 def cache():
-    """A cache keeps its server, until an operator forces its session away or somebody clears it."""
+    """A cache or a checkpoint keeps its server, until an operator forces its session away or somebody clears it."""
     old = one_server()
     users["PySpark-alice"].spark.range(77).cache().count()
     users["PySpark-bob"].spark.catalog.cacheTable("mine")
     users["Rest-bob"].run(f"CACHE TABLE {TABLE}")
-    until_pinned(3)
+    loser = sit_down(PySpark, ARGS.connect, "bob")
+    loser.spark.range(7).localCheckpoint().createTempView("kept")
+    until_pinned(4)
     admin("POST", f"server-groups/{GROUP}/replace?force=true")
     until("the server has ended", lambda: old not in servers())
     one_server()
+    error = error_of(loser)
+    expect("LIBRA_SESSION_RESET" in error, f"a checkpoint is gone, and its user gets: {error}")
+    loser.close()
     users["Jdbc-bob"].run("CACHE TABLE mine")
     until_pinned(1)
     users["Rest-alice"].run("CLEAR CACHE")
@@ -333,13 +345,6 @@ def cache():
 def bad_settings():
     night()
     configure({"spark.serializer": "org.example.Missing"})
-
-    def error_of(client):
-        try:
-            return client.run("SELECT name FROM mine")
-        except Exception as error:
-            return str(error)
-
     for name, error in zip(users, each(error_of)):
         expect("org.example.Missing" in error, f"{name} does not get Spark's reason: {error}")
     del settings["config"]["spark.serializer"]

@@ -127,6 +127,22 @@ async fn an_engine_that_runs_a_repeated_id_again_is_never_sent_one() -> Result<(
     check_dropped(sail, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_id_is_sent_again_only_if_spark_remembers_for_five_minutes() -> Result<()> {
+    for (minutes, runs) in [(4, 0), (5, 1)] {
+        let spark = Settings {
+            operation_memory_ms: minutes * 60_000,
+            ..Settings::default()
+        };
+        let (stub, mut libra) = prepare(spark, 4).await?;
+        let statement = kill_at("committed-not-sent", &mut libra, "writes=1").await?;
+        libra.start().await?;
+        until_ended(&libra, &statement.job).await?;
+        assert_eq!(run_count(&stub, &statement.code), runs, "{minutes} minutes");
+    }
+    Ok(())
+}
+
 /// A cancelled statement never reached Spark, so the coordinator poisons its operation id: a query of Libra
 /// takes the id, and the statement cannot run later. The coordinator is killed before it has committed this.
 /// After its restart it must not take the result of the poison for that of the statement.

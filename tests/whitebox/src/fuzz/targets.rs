@@ -156,6 +156,7 @@ fn fuzz_settings(bytes: &[u8]) {
         set: set.into_iter().map(str::to_owned).collect(),
         env: env.map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
         folder: PathBuf::from("/nowhere"),
+        defaults: Vec::new(),
         ..LoadOptions::default()
     }));
 }

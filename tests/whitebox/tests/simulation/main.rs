@@ -37,6 +37,7 @@ macro_rules! scripts {
 
 scripts! {
     server_groups::SETUP;
+    server_groups::a_spare_server_makes_room_for_another_group,
     server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
     server_groups::servers_come_and_go,
 }
@@ -52,6 +53,7 @@ scripts! {
     safeties::an_owner_dies_after_the_end,
     safeties::more_is_submitted_than_may_run,
     safeties::the_clock_is_set_back,
+    scenarios::a_write_that_spark_has_dropped_does_not_run_again_though_a_replica_is_down,
     scenarios::a_write_that_was_never_sent_runs_though_a_replica_is_down,
     scenarios::spark_is_cut_off,
     scenarios::the_leader_is_cut_off,

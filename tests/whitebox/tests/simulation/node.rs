@@ -72,6 +72,7 @@ fn config(world: &World, id: u64, setup: Setup) -> Result<Config, Box<dyn std::e
     let options = LoadOptions {
         set,
         folder: world.data_dir(id),
+        defaults: Vec::new(),
         ..LoadOptions::default()
     };
     Ok(Config::load(options)?.config)

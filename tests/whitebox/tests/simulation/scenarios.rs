@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use libra_proto::types::{ErrorClass, JobId};
 use libra_service::ErrorCode;
 use tokio::time::sleep;
 
@@ -14,6 +15,7 @@ use super::world::{NODES, World, host};
 const LASTS: Duration = Duration::from_secs(5);
 /// A time longer than a lease and an election.
 const A_WHILE: Duration = Duration::from_secs(4);
+const WRITE: &str = "/* stub: writes=1 delay_ms=500 */ INSERT INTO t SELECT 1";
 
 pub(crate) fn others(than: u64) -> Vec<u64> {
     NODES.into_iter().filter(|id| *id != than).collect()
@@ -94,7 +96,23 @@ pub(crate) async fn the_owner_crashes(world: World) -> Result<()> {
     Ok(())
 }
 
-/// The owner dies before Spark has got a write. It comes back, but the other node for the result stays down.
+/// Crashes the owner of a statement and the other node that stores its result, once the statement is `running`.
+async fn crash_replicas(world: &World, at: u64, job: JobId) -> Result<()> {
+    let replicas = || async {
+        Ok(world
+            .read(at, job)
+            .await??
+            .replicas
+            .first_chunk::<2>()
+            .copied())
+    };
+    for node in world.until_some("it has two replicas", replicas).await? {
+        world.crash(node).await;
+    }
+    Ok(())
+}
+
+/// The owner dies before Spark has got a write. It comes back, but the other replica stays down.
 pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
     world: World,
 ) -> Result<()> {
@@ -102,17 +120,45 @@ pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
     let owner = others(leader)[0];
     let session = world.session_owned_by(owner).await?;
     turmoil::partition(host(owner), spark::HOST);
-    let code = "/* stub: writes=1 */ INSERT INTO t SELECT 'never sent'";
-    let job = world.accepted(leader, &session, code).await?;
-    let replica = || async { Ok(world.read(leader, job).await??.replicas.get(1).copied()) };
-    let replica = world.until_some("the write is running", replica).await?;
-    world.crash(owner).await;
-    world.crash(replica).await;
-    ensure!(world.ran("never sent").is_empty(), "Spark has got it");
+    let job = world.accepted(leader, &session, WRITE).await?;
+    crash_replicas(&world, leader, job).await?;
+    ensure!(world.ran(WRITE).is_empty(), "Spark has got it");
     turmoil::repair(host(owner), spark::HOST);
     world.bounce(owner).await;
     world.succeeds(owner, job).await?;
-    world.ran_once("never sent")
+    world.ran_once(WRITE)
+}
+
+/// The owner finds no response here either. Only Spark's memory of ids says that the write has run.
+pub(crate) async fn a_write_that_spark_has_dropped_does_not_run_again_though_a_replica_is_down(
+    world: World,
+) -> Result<()> {
+    let leader = world.ready().await?;
+    for spark in world.sparks() {
+        spark.configure(|it| {
+            (it.sender_max_stream_ms, it.detached_timeout_ms) = (1_000, 1_000);
+            it.tombstones = 0;
+        });
+    }
+    let owner = others(leader)[0];
+    let session = world.session_owned_by(owner).await?;
+    let job = world.accepted(leader, &session, WRITE).await?;
+    world.until_running(WRITE).await?;
+    crash_replicas(&world, leader, job).await?;
+    // Spark looks for operations without a client every 30 s.
+    sleep(Duration::from_secs(35)).await;
+    world.bounce(owner).await;
+    let error = world
+        .ends(owner, job)
+        .await?
+        .error
+        .clone()
+        .unwrap_or_default();
+    ensure!(
+        error.error_class == ErrorClass::ResultLost.name(),
+        "{error:?}"
+    );
+    world.ran_once(WRITE)
 }
 
 /// The owner of a session is cut off from the other nodes but not from Spark. It must stop by

@@ -104,8 +104,17 @@ pub(super) const ROWS: &[Row] = &[
         &[(Servers, Warning, None, "no shared folder")],
     ),
     (
-        "the servers have different catalogs",
+        "elastic servers have catalogs of their own",
         |facts| add_group(facts, &[]).lacks_shared_catalog = true,
+        &[(Servers, Warning, None, "is gone when its session moves")],
+    ),
+    (
+        "fixed servers have different catalogs",
+        |facts| {
+            let group = add_group(facts, &[]);
+            group.set_kind(ServerGroupKind::Fixed);
+            group.lacks_shared_catalog = true;
+        },
         &[(Servers, Note, None, "the same catalog")],
     ),
     (
