@@ -328,7 +328,7 @@ def cache():
     users["PySpark-bob"].spark.catalog.cacheTable("mine")
     users["Rest-bob"].run(f"CACHE TABLE {TABLE}")
     loser = sit_down(PySpark, ARGS.connect, "bob")
-    loser.spark.range(7).localCheckpoint().createTempView("kept")
+    loser.spark.range(7).localCheckpoint()
     until_pinned(4)
     admin("POST", f"server-groups/{GROUP}/replace?force=true")
     until("the server has ended", lambda: old not in servers())
