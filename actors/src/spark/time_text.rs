@@ -3,7 +3,7 @@
 /// Converts a duration to milliseconds. A number without a unit is in `default_unit`. `None` if the text is no
 /// duration, or negative (Spark's way to say "no limit").
 pub(super) fn millis(text: &str, default_unit: &str) -> Option<u64> {
-    let text = text.trim();
+    let text = text.trim().to_ascii_lowercase();
     let end = text
         .find(|c: char| !c.is_ascii_digit())
         .unwrap_or(text.len());
@@ -34,6 +34,7 @@ mod tests {
             ("12s", Some(12_000)),
             ("60m", Some(3_600_000)),
             ("60min", Some(3_600_000)),
+            ("60M", Some(3_600_000)),
             ("1h", Some(3_600_000)),
             ("2d", Some(172_800_000)),
             ("1500us", Some(1)),

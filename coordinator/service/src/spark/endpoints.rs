@@ -285,7 +285,8 @@ impl Endpoints {
             .retain(|name, _| names.contains(name));
     }
 
-    /// Records the catalog that a server reports. Empty = it shares its catalog with no other; `None` = it does not say.
+    /// Records the catalog that a server reports. `id` is empty if no other server has that catalog, and `None` if the
+    /// server reports nothing.
     pub fn set_catalog(&self, name: &str, id: Option<&str>) {
         let mut catalogs = self.0.catalogs.lock();
         match id {

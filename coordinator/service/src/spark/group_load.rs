@@ -29,7 +29,7 @@ struct Reader<'a> {
 }
 
 impl GroupLoad {
-    /// A session that takes longer to open on its next server no longer holds others back.
+    /// Other moves wait at most this long for a session to open on its next server.
     pub const ARRIVAL_TIMEOUT_MS: u64 = 10_000;
 
     /// Reads the group. `Group::is_cluster_full` stays false, because it depends on the other groups.

@@ -142,7 +142,7 @@ impl Service {
     }
 
     /// The endpoints on which statements run, or have ended from `next_end` on. Advances `next_end`. A short statement can
-    /// begin and end between two looks, and its usage and its tables must be recorded too.
+    /// begin and end between two polls, and its usage and its tables must be recorded too.
     fn used_endpoints(&self, next_end: &mut (u64, JobId)) -> BTreeSet<String> {
         self.view(|registry| {
             let ended = registry.ended_from(*next_end, usize::MAX);

@@ -127,8 +127,11 @@ fn failure(record: &StatementRecord) -> String {
         .lines()
         .filter(|it| !it.starts_with("\tat "))
         .collect();
-    let is_reader = record.access.as_ref().is_some_and(|it| it.is_reader);
-    let effect = match (is_reader || record.only_reads, record.has_written_nothing()) {
+    // Only writes have a key.
+    let effect = match (
+        record.idempotency_key.is_empty(),
+        record.has_written_nothing(),
+    ) {
         (true, _) => "",
         (false, true) => ", and has written nothing",
         (false, false) => ", but may have changed data: look before you repeat it",
