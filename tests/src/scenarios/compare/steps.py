@@ -144,6 +144,9 @@ class Schema:
         r"|(?<=delta.minWriterVersion=\d\]\\nStatistics: )\d+"
     )
 
+    # Spark adds up floats in the order of the files, whose names are random. So the last digits vary.
+    LONG_FLOAT = re.compile(r"\d+\.\d{10,}")
+
     def __init__(self, setup):
         self.name = f"s{uuid.uuid4().hex[:12]}"
         self.tables = f"{setup.folder}/schemas/{self.name}"
@@ -201,7 +204,8 @@ class Schema:
 
     def neutral(self, text):
         """The text without what differs between two runs of a sequence."""
-        return self.VOLATILE.sub("*", text.replace(self.name, "SCHEMA"))
+        text = self.VOLATILE.sub("*", text.replace(self.name, "SCHEMA"))
+        return self.LONG_FLOAT.sub(lambda it: repr(round(float(it[0]), 6)), text)
 
     def files(self):
         """All files with their sizes, and all folders. An object store has no folders."""
