@@ -52,6 +52,12 @@ pub(super) fn from_status(status: &Status) -> Option<StatementError> {
             }
         }
     };
+    if error.message.is_empty() {
+        error.message = format!(
+            "Spark has thrown {} without a message. The log of its driver has the details",
+            error.error_class
+        );
+    }
     limit(&mut error);
     Some(error)
 }

@@ -192,3 +192,13 @@ fn a_transport_message_is_bounded() {
     let error = SparkError::of("x", &Status::unavailable("é".repeat(MAX_BYTES)));
     assert!(error.error.message.len() <= MAX_BYTES);
 }
+
+#[test]
+fn an_exception_without_a_message_is_named() {
+    let status = spark_status(Code::Internal, "", &[]);
+    let error = SparkError::of("a call", &status);
+    assert!(
+        error.to_string().contains("Exception without a message"),
+        "{error}"
+    );
+}

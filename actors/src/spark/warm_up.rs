@@ -7,22 +7,25 @@ use libra_proto::registry::{SessionObject, SessionStateRecord};
 use uuid::Uuid;
 
 use super::client::Client;
-use super::error::{SparkError, SparkErrorKind};
+use super::error::SparkError;
 use super::session::SparkSession;
 
-/// Creates one object of each kind that sessions have.
-const OBJECTS: [&str; 4] = [
+/// Creates one object of each kind that sessions have. The first view stays if the server has no SQL functions.
+const OBJECTS: [&str; 5] = [
     "SET spark.libra.example = 1",
     "DECLARE VARIABLE libra_limit BIGINT DEFAULT 7",
+    "CREATE TEMPORARY VIEW libra_numbers AS SELECT id FROM range(0, 1000, 1, 2)",
     "CREATE TEMPORARY FUNCTION libra_twice(x BIGINT) RETURNS BIGINT RETURN 2 * x",
-    "CREATE TEMPORARY VIEW libra_numbers AS SELECT id, libra_twice(id) AS twice FROM range(0, 1000, 1, 2)",
+    "CREATE OR REPLACE TEMPORARY VIEW libra_numbers AS SELECT id, libra_twice(id) AS twice FROM range(0, 1000, 1, 2)",
 ];
-/// Typical first statements of users. They fail if the catalog does not answer, but need no schema in it.
+/// The only statements that must succeed. They need a catalog that answers and executors that shuffle, but no schema.
 const QUERIES: [&str; 3] = [
     "SELECT 1",
     "SHOW SCHEMAS",
-    "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part",
+    "SELECT id % 7 AS part, count(*), sum(id) FROM range(0, 1000, 1, 2) AS numbers GROUP BY id % 7 ORDER BY part",
 ];
+/// Uses the restored variable, function and view.
+const QUERY_OF_OBJECTS: &str = "SELECT twice % libra_limit AS part, count(*), sum(id) FROM libra_numbers GROUP BY part ORDER BY part";
 /// Asks the catalog, and plans a query on Parquet files. The view has no files, so these statements need no right and
 /// leave nothing behind. The table does not exist: only its lookup counts.
 const CATALOG: [&str; 4] = [
@@ -44,11 +47,11 @@ impl Client {
     /// is warmed up before the first round.
     ///
     /// # Errors
-    /// When Spark gives no answer, or refuses a statement.
+    /// When Spark gives no answer, or cannot run a plain query.
     pub async fn warm_up(&self, rounds: usize) -> Result<(), SparkError> {
         let session = self.warm_up_session().await?;
         let has_plugin = session.restore_state("", None, false).await?.is_some();
-        run(&session, &OBJECTS).await?;
+        run_optional(&session, &OBJECTS).await?;
         run(&session, &QUERIES).await?;
         let mut state = None;
         if has_plugin {
@@ -59,25 +62,16 @@ impl Client {
                 ..SessionStateRecord::default()
             });
         }
-        for sql in CATALOG {
-            match run(&session, &[sql]).await {
-                // Catalogs and rights differ. A refusal does not mean that the server is unfit.
-                Err(error) if error.kind == SparkErrorKind::Statement => {
-                    tracing::debug!(sql, %error, "Spark has refused a statement of the warm-up");
-                }
-                result => result?,
-            }
-        }
+        run_optional(&session, &CATALOG).await?;
         session.release_session().await?;
         for _ in 0..rounds {
             let session = self.warm_up_session().await?;
             if state.is_some() {
                 session.restore_state("", state.as_ref(), false).await?;
-                run(&session, &[ANALYSIS; ANALYSES_PER_ROUND]).await?;
-                run(&session, &QUERIES).await?;
-            } else {
-                run(&session, &QUERIES[..2]).await?;
+                run_optional(&session, &[ANALYSIS; ANALYSES_PER_ROUND]).await?;
+                run_optional(&session, &[QUERY_OF_OBJECTS]).await?;
             }
+            run(&session, &QUERIES[..2]).await?;
             session.release_session().await?;
         }
         Ok(())
@@ -95,6 +89,20 @@ async fn run(session: &SparkSession, statements: &[&str]) -> Result<(), SparkErr
         let mut responses = session.execute(&operation, sql, "").await?;
         while responses.next().await?.is_some() {}
         session.release(&operation).await?;
+    }
+    Ok(())
+}
+
+/// Runs statements that a healthy server may refuse, because catalogs, rights and extensions differ. For example,
+/// Iceberg's parser refuses SQL functions with parameters.
+async fn run_optional(session: &SparkSession, statements: &[&str]) -> Result<(), SparkError> {
+    for sql in statements {
+        match run(session, &[sql]).await {
+            Err(error) if error.is_of_statement() => {
+                tracing::debug!(sql, %error, "Spark has refused a statement of the warm-up");
+            }
+            result => result?,
+        }
     }
     Ok(())
 }

@@ -4,8 +4,8 @@ use libra_config::Config;
 use libra_proto::admin::ServerGroupSettings;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Driver, Mode, PlaceSession, ScaleServerGroup, SeedEndpoints, ServerAction, ServerRecord,
-    ServerState,
+    Driver, Incarnation, Mode, NoteSessionState, OpenSession, PlaceSession, ScaleServerGroup,
+    SeedEndpoints, ServerAction, ServerRecord, ServerState, SessionObject, SessionStateChange,
 };
 use libra_proto::secrets::REDACTED;
 use libra_proto::types::SERVER_GROUPS_LEVEL;
@@ -56,6 +56,52 @@ async fn launch(node: &TestNode) -> ServerRecord {
     .await;
     node.service
         .view(|it| it.launched_in("bi").last().unwrap().clone())
+}
+
+/// Makes the server ready, and puts the parked session `ann` on it.
+async fn place_ann(node: &TestNode, server: ServerRecord) {
+    let session = node.client.get("/api/v1/sessions/ann").await.json;
+    let place = PlaceSession {
+        session_id: "ann".to_owned(),
+        epoch: session["epoch"].as_u64().unwrap(),
+        server: server.id.clone(),
+    };
+    let driver = Some(Driver {
+        token: "hunter2".to_owned(),
+        ..Driver::default()
+    });
+    node.propose(put_server(ServerRecord {
+        state: ServerState::Ready.into(),
+        warm: true,
+        driver,
+        ..server
+    }))
+    .await;
+    node.propose(Kind::PlaceSession(place)).await;
+}
+
+/// Opens the session `ann` on a new server with the plug-in. Returns the id of its Spark session.
+async fn open_ann(node: &TestNode, remembers_operations: bool) -> String {
+    let (client, path) = (&node.client, "/api/v1/sessions/ann/statements?wait=0");
+    client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
+    client.post(path, &query_in("interactive")).await;
+    place_ann(node, launch(node).await).await;
+    let session = client.get("/api/v1/sessions/ann").await.json;
+    let spark_session_id = session["sparkSessionId"].as_str().unwrap().to_owned();
+    node.propose(Kind::OpenSession(OpenSession {
+        session_id: "ann".to_owned(),
+        epoch: session["epoch"].as_u64().unwrap(),
+        incarnation: Some(Incarnation {
+            spark_session_id: spark_session_id.clone(),
+            server_side_session_id: "server".to_owned(),
+            remembers_operations,
+            ..Incarnation::default()
+        }),
+        keeps_state: true,
+        ..OpenSession::default()
+    }))
+    .await;
+    spark_session_id
 }
 
 #[tokio::test]
@@ -261,23 +307,7 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
 
     let server = launch(&node).await;
     assert_eq!(client.get(BI).await.json["servers"][0]["state"], "starting");
-    let driver = Some(Driver {
-        token: "hunter2".to_owned(),
-        ..Driver::default()
-    });
-    node.propose(put_server(ServerRecord {
-        state: ServerState::Ready.into(),
-        warm: true,
-        driver,
-        ..server
-    }))
-    .await;
-    node.propose(Kind::PlaceSession(PlaceSession {
-        session_id: "ann".to_owned(),
-        epoch: session["epoch"].as_u64().unwrap(),
-        server: "bi-2".to_owned(),
-    }))
-    .await;
+    place_ann(&node, server).await;
     // No plug-in reports the state of this session, so it cannot move.
     node.open_session("ann").await;
     let group = client.get(BI).await;
@@ -374,4 +404,50 @@ async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
         assert_eq!(groups[1].lacks_shared_catalog, lacks, "{reported:?}");
     }
     node.stop().await;
+}
+
+#[tokio::test]
+async fn a_group_says_when_a_server_forgets_operation_ids() {
+    for forgets in [false, true] {
+        let node = node_with("{}").await;
+        open_ann(&node, !forgets).await;
+        let caller = node.service.caller(Instant::now());
+        let groups = node.service.server_groups(&caller).await.unwrap();
+        let found: Vec<_> = groups.iter().map(|it| it.forgets_operations).collect();
+        assert_eq!(found, [false, forgets]);
+        node.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_secret_pins_its_server_unless_the_group_has_a_shared_folder() {
+    for (config, loses) in [
+        (json!({}), Some("its uploads and secrets")),
+        (
+            json!({ "spark.libra.sharedFolder": "s3a://lake/libra" }),
+            None,
+        ),
+    ] {
+        let node = node_with(&json!({ "config": config }).to_string()).await;
+        let change = SessionStateChange {
+            spark_session_id: open_ann(&node, true).await,
+            last: 1,
+            objects: vec![SessionObject {
+                number: 1,
+                kind: "variable".to_owned(),
+                name: "password".to_owned(),
+                value: "encrypted:AAAA".to_owned(),
+                is_call: false,
+            }],
+            ..SessionStateChange::default()
+        };
+        node.propose(Kind::NoteSessionState(NoteSessionState {
+            session_id: "ann".to_owned(),
+            change: Some(change),
+        }))
+        .await;
+        let group = node.client.get(BI).await.json;
+        assert_eq!(group["servers"][0]["pinnedBy"][0]["loses"].as_str(), loses);
+        node.stop().await;
+    }
 }

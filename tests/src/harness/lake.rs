@@ -190,3 +190,32 @@ impl Lake {
         spark.conf("spark.driver.memory", "1500m")
     }
 }
+
+/// Where a scenario keeps its tables.
+#[derive(Debug)]
+pub enum Catalog {
+    Local(Box<Metastore>),
+    Lake(Box<Lake>),
+}
+
+impl Catalog {
+    /// Starts a metastore, and an object store too if `on_lake` is true.
+    ///
+    /// # Errors
+    /// As [`Lake::start`] and [`Metastore::start`].
+    pub async fn start(on_lake: bool) -> Result<Self> {
+        Ok(if on_lake {
+            Self::Lake(Lake::start().await?.into())
+        } else {
+            Self::Local(Metastore::start().await?.into())
+        })
+    }
+
+    #[must_use]
+    pub fn metastore(&self) -> &Metastore {
+        match self {
+            Self::Local(metastore) => metastore,
+            Self::Lake(lake) => &lake.metastore,
+        }
+    }
+}

@@ -51,7 +51,7 @@ pub use command::{CommandOutput, create_token, libra, libra_on_terminal};
 pub use directory::Directory;
 pub use disk::bytes_below;
 pub use jdbc::HiveDriver;
-pub use lake::{Lake, ObjectStore};
+pub use lake::{Catalog, Lake, ObjectStore};
 pub use libra::{Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary};
 pub use marker::Marker;
 pub use metastore::Metastore;

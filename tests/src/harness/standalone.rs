@@ -12,9 +12,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, kill_process};
 use serde::Deserialize;
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::cluster::ClusterBuilder;
+use super::lake::Lake;
 use super::libra::{LibraBuilder, ProcessOptions};
 use super::ports::free_port;
 use super::process::{GroupProcess, Signal};
@@ -94,6 +96,8 @@ pub struct Standalone {
     _dir: TempDir,
     /// The folder with the lists and the archive of the JVMs' classes.
     classes: Option<TempDir>,
+    /// Spark's settings for the servers that coordinators launch here.
+    conf: BTreeMap<String, String>,
 }
 
 impl Standalone {
@@ -217,6 +221,9 @@ impl Standalone {
             home,
             _dir: dir,
             classes,
+            conf: Self::conf()
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
         };
         until("the master and its worker", READY_WITHIN, || async {
             Ok(started
@@ -262,20 +269,29 @@ impl Standalone {
         ]
     }
 
+    /// Gives launched servers the object store and the table formats of `lake`.
+    #[must_use]
+    pub fn on_lake(mut self, lake: &Lake) -> Self {
+        self.conf.extend(lake.spark_settings());
+        for process in ["driver", "executor"] {
+            self.conf
+                .insert(format!("spark.{process}.extraClassPath"), lake.jars.clone());
+            self.conf
+                .insert(format!("spark.{process}.memory"), "1g".to_owned());
+        }
+        self
+    }
+
     /// Settings of coordinators that launch an application here for each session.
     fn settings(&self) -> Vec<(&'static str, String)> {
-        let conf = Self::conf().map(|(key, value)| format!("{key:?}: {value:?}"));
-        let (submissions, web) = (self.submissions, self.web);
-        let ports =
-            format!(r#""{SUBMISSION_PORT}": "{submissions}", "spark.master.ui.port": "{web}""#);
+        let mut conf = json!(self.conf);
+        conf[SUBMISSION_PORT] = self.submissions.to_string().into();
+        conf["spark.master.ui.port"] = self.web.to_string().into();
         let mut settings = vec![
             ("libra.session.mode", "ISOLATED".to_owned()),
             ("spark.launch.master", self.master()),
             ("spark.launch.spark-home", self.home.display().to_string()),
-            (
-                "spark.launch.config",
-                format!("{{{}, {ports}}}", conf.join(", ")),
-            ),
+            ("spark.launch.config", conf.to_string()),
         ];
         settings.extend(built_plugin().map(|jar| ("spark.launch.jar", jar)));
         settings

@@ -1,13 +1,15 @@
 //! One coordinator with several Spark Connect endpoints (stubs). New sessions go to the endpoint with the
 //! fewest running statements, and never to one that is down. Operators add, drain and remove endpoints meanwhile.
 
+use std::cell::Cell;
+
 use anyhow::{Context, Result};
 use libra_tests::harness::{
     Api, CommandOutput, Libra, SessionState, State, Statement, Submit, WaitReason, libra, until,
     until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, sql};
-use libra_tests::stub::engine::Settings;
+use libra_tests::stub::engine::{Profile, Settings};
 use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::net::Mode;
 use libra_tests::stub::server::StubSpark;
@@ -296,6 +298,46 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
     })
     .await?;
     assert!(spread.iter().all(|it| *it >= 3), "{spread:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_client_that_never_pauses_leaves_a_drained_server_of_spark_4_1() -> Result<()> {
+    let (_stubs, [old, next]) = two_stubs(Settings {
+        keeps_state: true,
+        profile: Profile::Spark41,
+        spark_version: "4.1.0".into(),
+        ..Settings::default()
+    })
+    .await?;
+    let coordinator = Libra::on(&old).start().await?;
+    let api = &coordinator.api;
+    run_endpoints_command(&coordinator, &["add", &next])
+        .await?
+        .expect(0)?;
+    until_endpoint_state(api, &next, "UP").await?;
+    let is_drained = Cell::new(false);
+    let drain = async {
+        until_running(api, "default", 1).await?;
+        run_endpoints_command(&coordinator, &["drain", &old])
+            .await?
+            .expect(0)?;
+        is_drained.set(true);
+        anyhow::Ok(())
+    };
+    let client = async {
+        // On a busy machine, a move can miss the first gap.
+        let mut gaps = 0;
+        while gaps < 2 {
+            api.try_submit("default", &sql("delay_ms=1000"), 30)
+                .await?
+                .json::<Value>(&[200])?;
+            gaps += u32::from(is_drained.get());
+        }
+        api.submit("default", &sql(LONG_RUNNING)).await
+    };
+    tokio::try_join!(drain, client)?;
+    assert_eq!(api.session("default").await?.endpoint, next);
     Ok(())
 }
 

@@ -25,10 +25,10 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     let mut configured = facts.diagnosed().map(|(_, it)| &it.metastore);
     catalogs(&endpoints, configured.find(|it| !it.is_empty()), findings);
     kept_slots(&facts.cluster.kept_slots, findings);
+    memory(&endpoints, facts, findings);
     for (name, by_node) in &endpoints {
         reachability(name, by_node, findings);
         versions(name, by_node, findings);
-        memory(name, by_node, findings);
         plugin(name, by_node, findings);
         read_limits(name, by_node, findings);
         safeguards(name, by_node, findings);
@@ -205,11 +205,18 @@ fn versions(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
     }
 }
 
-fn memory(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
-    if by_node
+/// Reports the fixed servers and the server groups that forget which statements they have run.
+fn memory(endpoints: &BTreeMap<&str, EndpointByNode<'_>>, facts: &Facts, findings: &mut Findings) {
+    let forgets = |it: &&EndpointDiagnosis| it.remembers_operations == Some(false);
+    let fixed = endpoints
         .values()
-        .any(|it| it.remembers_operations == Some(false))
-    {
+        .filter_map(|it| it.values().copied().find(forgets));
+    let groups = facts
+        .server_groups
+        .iter()
+        .filter(|it| it.forgets_operations);
+    let groups = groups.map(|it| format!("the server group {}", it.name));
+    for name in fixed.map(|it| it.name.clone()).chain(groups) {
         findings.add(
             Check::Spark,
             Severity::Note,

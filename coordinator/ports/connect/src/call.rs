@@ -175,6 +175,11 @@ impl Connect {
             .unzip();
         let stream = stream.or_else(|| self.stream_while_parked(&caller, &ids));
         let response = async {
+            if method == Method::ExecutePlan
+                && let Some(session) = client_session_id(caller.user(), &ids.session_id)
+            {
+                self.service.wait_for_drain(&caller, &session).await;
+            }
             let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
             let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
             let call = Call {

@@ -323,6 +323,11 @@ impl Reader<'_> {
             },
             lacks_shared_folder: settings
                 .is_some_and(|it| !it.exclusive && !has_shared_folder(self.config, &it.conf)),
+            forgets_operations: registry
+                .launched_in(name)
+                .flat_map(|it| registry.live_sessions_at(&it.id))
+                .filter_map(|it| it.incarnation.as_ref())
+                .any(|it| !it.remembers_operations),
             ..self.history(name).unwrap_or_default()
         }
     }

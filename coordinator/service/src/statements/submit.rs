@@ -94,6 +94,9 @@ impl Service {
         if submit.idempotency_key.is_empty() {
             self.refuse_if_dead(&self.endpoint_of(&submit))?;
         }
+        if let Ok(session) = submit.session_id.parse() {
+            self.wait_for_drain(caller, &session).await;
+        }
         let creates = submit.create_if_missing.is_some();
         let shared = submit.session_id == SHARED_SESSION && !creates;
         let (operation_id, has_key) = (

@@ -28,8 +28,8 @@ use tempfile::TempDir;
 
 use super::{Options, Scenario};
 use crate::harness::{
-    GroupProcess, Lake, Libra, Metastore, ObjectStore, SparkBuilder, SparkServer, libra_binary,
-    pyspark, tokens_of_users,
+    Catalog, GroupProcess, Libra, ObjectStore, SparkBuilder, SparkServer, libra_binary, pyspark,
+    tokens_of_users,
 };
 use crate::report::Report;
 
@@ -150,11 +150,6 @@ struct Servers {
     folder: TempDir,
 }
 
-enum Catalog {
-    Local(Box<Metastore>),
-    Lake(Box<Lake>),
-}
-
 impl Servers {
     /// `jar` replaces the plug-in of the source tree.
     async fn start(
@@ -162,11 +157,7 @@ impl Servers {
         jar: Option<&Path>,
         on_lake: bool,
     ) -> Result<Self> {
-        let catalog = if on_lake {
-            Catalog::Lake(Lake::start().await?.into())
-        } else {
-            Catalog::Local(Metastore::start().await?.into())
-        };
+        let catalog = Catalog::start(on_lake).await?;
         let server = || -> SparkBuilder {
             let server = match &catalog {
                 Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),

@@ -78,8 +78,9 @@ class PySpark(Client):
 
     def idle(self):
         assert self.spark.interruptAll() == []
-        # Python calls this when a program ends without `stop()`.
-        self.spark.client._on_exit()
+        # Python calls this when a program ends without `stop()`. PySpark 4.1 does not have it.
+        if not pyspark.__version__.startswith("4.1."):
+            self.spark.client._on_exit()
 
     def close(self):
         self.spark.stop()

@@ -1,7 +1,7 @@
 """The steps of `libra-chaos server-groups`. They create the server group `bi`, the pool `reports` and a table.
 
 All steps but killed-driver and slow-start need only addresses, so they run on any cluster that has
-`spark.launch`, `spark.catalog` and `session.default: per-user`, and does not check rights:
+`spark.launch`, `spark.catalog` and `session.default: per-user`:
 
     TOKENS='{"admin": "…", "alice": "…", "bob": "…"}' main.py day spare end --rest http://HOST:8080 --connect HOST:15003
 
@@ -33,6 +33,7 @@ ZONE = "Asia/Kolkata"
 TABLE = f"marks_{uuid.uuid4().hex[:8]}"
 STEP_LIMIT_SECONDS = 1800
 SLOW_START_SECONDS = 180
+LONG_TASK_SECONDS = 240
 SPARE_WITHIN_SECONDS = 3
 # Spark replaces this with the id of the server that runs the statement.
 SERVER = "'${spark.app.id}'"
@@ -47,6 +48,8 @@ parser.add_argument("--config", type=json.loads, default={}, help="Spark setting
 parser.add_argument("--warehouse", type=pathlib.Path, help="if it is on this machine, `day` checks that uploads are deleted")
 parser.add_argument("--worker-group", type=int, help="for `killed-driver`: the process group of the Standalone worker")
 parser.add_argument("--worker-cores", help="for `slow-start`: the cores of that worker")
+parser.add_argument("--format", default="parquet", help="the format of the tables")
+parser.add_argument("--rights", action="store_true", help="the cluster checks rights: grants what alice and bob need")
 ARGS = parser.parse_args()
 TOKENS = json.loads(os.environ["TOKENS"])
 
@@ -145,6 +148,9 @@ def check_session(client):
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):
         expect(client.run("SELECT sum(n) FROM uploaded") == "499500", f"{client.name} has other uploaded rows")
+    if ARGS.rights and client.user == "alice":
+        error = error_of(client, f"SELECT * FROM {TABLE}_of_bob")
+        expect("LIBRA_PERMISSION_DENIED" in error, f"{client.name} reads a table of bob, and gets: {error}")
 
 
 def check_state():
@@ -154,11 +160,11 @@ def check_state():
         expect(has_succeeded <= rows[mark] <= 1, f"the row {mark} is in the table {rows[mark]} times")
 
 
-def insert(client, allowed_error=None):
+def insert(client, allowed_error=None, seconds=2):
     mark = f"{client.name}-{uuid.uuid4()}"
     marks[mark] = False
     try:
-        client.run(f"INSERT INTO {TABLE} SELECT '{mark}' FROM {nap(2)}")
+        client.run(f"INSERT INTO {TABLE} SELECT '{mark}' FROM {nap(seconds)}")
         marks[mark] = True
     except Exception as error:
         expect(allowed_error and allowed_error in str(error), f"an INSERT of {client.name} has failed: {error}")
@@ -202,9 +208,17 @@ def begin():
     configure()
     admin("PUT", f"pools/{POOL}", {"weight": 2, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": GROUP})
     expect(not servers(), "the group has a server before its first statement")
+    if ARGS.rights:
+        for user in ("alice", "bob"):
+            admin("POST", "rights", {"right": "CODE", "to": f"user:{user}"})
+        admin("POST", "rights", {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"})
     places = [*kinds(), (Rest, ARGS.rest, "alice"), (Rest, ARGS.rest, "bob"), (PySpark, ARGS.connect, "bob")]
     users.update((it.name, it) for it in each(lambda place: sit_down(*place), places))
-    users["Rest-bob"].run(f"CREATE TABLE {TABLE} (mark STRING) USING parquet")
+    bob = users["Rest-bob"]
+    bob.run(f"CREATE TABLE {TABLE} (mark STRING) USING {ARGS.format}")
+    if ARGS.rights:
+        bob.run(f"GRANT ALL ON {TABLE} TO alice")
+        bob.run(f"CREATE TABLE {TABLE}_of_bob (mark STRING) USING {ARGS.format}")
 
 
 def day():
@@ -280,6 +294,21 @@ def replacement():
     check_state()
 
 
+def long_writes():
+    """Two writes fill a server that is replaced. They end there, while the other users write on the new server."""
+    old = one_server()
+    writers = [users["PySpark-alice"], users["Rest-bob"]]
+    writes = [threads.submit(insert, it, seconds=LONG_TASK_SECONDS) for it in writers]
+    until("both writes run", lambda: sum("INSERT" in it["code"] for it in admin("GET", "statements?state=running")["statements"]) == 2)
+    admin("POST", f"server-groups/{GROUP}/replace")
+    each(insert, [it for it in users.values() if it not in writers])
+    expect(not any(it.done() for it in writes), "a long write has ended before the short ones")
+    for write in writes:
+        write.result()
+    until("the old server has ended", lambda: old not in servers())
+    check_state()
+
+
 def kill_driver(server):
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
@@ -314,9 +343,9 @@ def until_pinned(sessions):
     expect(is_pinned(), "a session has left its cache")
 
 
-def error_of(client):
+def error_of(client, sql="SELECT name FROM mine"):
     try:
-        return client.run("SELECT name FROM mine")
+        return client.run(sql)
     except Exception as error:
         return str(error)
 
@@ -376,7 +405,8 @@ def end():
 
 
 def main():
-    steps = {it.__name__.replace("_", "-"): it for it in (day, spare, replacement, killed_driver, cache, bad_settings, slow_start, end)}
+    functions = (day, spare, replacement, long_writes, killed_driver, cache, bad_settings, slow_start, end)
+    steps = {it.__name__.replace("_", "-"): it for it in functions}
     if unknown := set(ARGS.steps) - set(steps):
         parser.error(f"{unknown} is no step. The steps are: {', '.join(steps)}")
     try:

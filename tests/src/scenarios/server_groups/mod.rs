@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::{Options, Scenario};
-use crate::harness::{Cluster, Metastore, Profile, Standalone, pyspark, tokens_of_users};
+use crate::harness::{Catalog, Cluster, Profile, Standalone, pyspark, tokens_of_users};
 use crate::report::Report;
 use crate::scene::{NOWHERE, TIME_LIMIT};
 
@@ -21,10 +21,11 @@ const SCRIPT: &str = concat!(
 );
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 const WORKER_CORES: u32 = 32;
-const STEPS: [&str; 8] = [
+const STEPS: [&str; 9] = [
     "day",
     "spare",
     "replacement",
+    "long-writes",
     "killed-driver",
     "cache",
     "bad-settings",
@@ -38,6 +39,9 @@ pub(super) struct ServerGroups {
     /// Runs only these steps.
     #[arg(long, value_delimiter = ',', value_parser = STEPS)]
     steps: Vec<String>,
+    /// Keeps Delta tables on s3a, and checks rights. Needs what `tests/lake.sh` installs.
+    #[arg(long)]
+    lake: bool,
 }
 
 /// A line that the script prints.
@@ -51,8 +55,14 @@ enum Line {
 
 impl Scenario for ServerGroups {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let (spark, metastore) =
-            tokio::try_join!(Standalone::start(WORKER_CORES, 16), Metastore::start())?;
+        let (mut spark, catalog) = tokio::try_join!(
+            Standalone::start(WORKER_CORES, 16),
+            Catalog::start(self.lake)
+        )?;
+        if let Catalog::Lake(lake) = &catalog {
+            spark = spark.on_lake(lake);
+        }
+        let metastore = catalog.metastore();
         let builder = Cluster::on(NOWHERE)
             .nodes(options.pick(1, 3))
             .profile(Profile::Patient);
@@ -62,6 +72,7 @@ impl Scenario for ServerGroups {
             .set("libra.session.default", "per-user")
             .set("libra.security.authentication", "token")
             .set("libra.security.roles.admin.users", "admins")
+            .set("libra.rights", if self.lake { "on" } else { "off" })
             .set("libra.bootstrap-token", ADMIN_TOKEN)
             .set("spark.catalog.metastore", metastore.uri())
             .set("spark.catalog.warehouse", metastore.warehouse())
@@ -82,11 +93,15 @@ impl Scenario for ServerGroups {
         ] {
             python.arg(format!("--{name}=127.0.0.1:{port}"));
         }
+        if self.lake {
+            python.args(["--format=delta", "--rights"]);
+        } else {
+            python.arg(format!("--warehouse={}", metastore.warehouse()));
+        }
         let size = json!({"spark.cores.max": "2", "spark.executor.cores": "2", "spark.executor.instances": "1"});
         let mut script = python
             .arg(format!("--rest={}", node.api.base()))
             .arg(format!("--config={size}"))
-            .arg(format!("--warehouse={}", metastore.warehouse()))
             .arg(format!("--worker-cores={WORKER_CORES}"))
             .arg(format!(
                 "--worker-group={}",

@@ -1,4 +1,4 @@
-//! The short forms of `libra-chaos lake` and `libra-chaos compare --lake`.
+//! The short forms of `libra-chaos lake`, and of other scenarios with `--lake`.
 
 use anyhow::Result;
 use libra_tests::scenarios::run;
@@ -39,4 +39,9 @@ async fn real_no_table_has_the_rows_of_two_overwrites() -> Result<()> {
 async fn real_random_statements_on_an_object_store_are_no_worse_than_on_plain_spark() -> Result<()>
 {
     passes("compare --lake").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_a_server_is_replaced_during_long_writes_to_delta() -> Result<()> {
+    passes("server-groups --lake --steps long-writes,end").await
 }

@@ -6,7 +6,7 @@ use libra_proto::admin::{
 };
 
 use super::{Facts, Row, change_all};
-use crate::judge::Check::Servers;
+use crate::judge::Check::{Servers, Spark};
 use crate::judge::Severity::{Note, Problem, Warning};
 
 /// Adds an elastic group with a server in each of these states.
@@ -102,6 +102,11 @@ pub(super) const ROWS: &[Row] = &[
         "the servers have no shared folder",
         |facts| add_group(facts, &[]).lacks_shared_folder = true,
         &[(Servers, Warning, None, "no shared folder")],
+    ),
+    (
+        "the servers forget operation ids",
+        |facts| add_group(facts, &[]).forgets_operations = true,
+        &[(Spark, Note, None, "does not remember operation ids")],
     ),
     (
         "elastic servers have catalogs of their own",

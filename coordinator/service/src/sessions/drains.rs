@@ -1,0 +1,46 @@
+//! Lets sessions leave a drained server of Spark 4.1, where they can move only between their statements.
+
+use std::time::Duration;
+
+use libra_actors::spark::supports_operation_status;
+use libra_proto::registry::SessionState;
+use libra_proto::types::{SessionId, parked_endpoint};
+use tokio::time::{Instant, timeout_at};
+
+use crate::sessions::losses::reasons_to_stay;
+use crate::{Caller, Service};
+
+/// The owner of a session looks for possible moves four times in this time.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// Waits up to a second if the session must leave its server, and can do so only before its next statement. Without
+    /// this wait, a client that never pauses would keep a drained server running. Call it before a statement is accepted.
+    pub async fn wait_for_drain(&self, caller: &Caller, session: &SessionId) {
+        if !self.is_about_to_leave(session) {
+            return;
+        }
+        let until = Instant::now() + MAX_WAIT.min(caller.time_left() / 2);
+        let mut waiter = self.inner.waiters.session_waiter(session);
+        while self.is_about_to_leave(session)
+            && matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(())))
+        {}
+    }
+
+    fn is_about_to_leave(&self, id: &SessionId) -> bool {
+        let idle = self.view(|registry| {
+            let session = registry.session(id)?;
+            let needs_pause = registry.is_being_emptied(registry.server(&session.endpoint)?)
+                && session.state() == SessionState::Open
+                && !supports_operation_status(session.incarnation.as_ref()?);
+            (needs_pause && registry.counts(id).running == 0).then(|| session.clone())
+        });
+        idle.is_some_and(|session| {
+            let (config, endpoints) = (self.config(), &self.inner.options.endpoints);
+            let next = endpoints.other_than(&session.endpoint, &[]);
+            // A parked session would need a new server for the statement.
+            next.is_some_and(|it| it != parked_endpoint(session.group()))
+                && self.view(|it| reasons_to_stay(it, &config, &session).is_empty())
+        })
+    }
+}
