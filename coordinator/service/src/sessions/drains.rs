@@ -10,11 +10,11 @@ use tokio::time::{Instant, timeout_at};
 use crate::sessions::losses::reasons_to_stay;
 use crate::{Caller, Service};
 
-/// The owner of a session looks for possible moves four times in this time.
+/// The owner of a session looks for possible moves every 250 ms, so it gets four tries.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Waits up to a second if the session must leave its server, and can do so only before its next statement. Without
+    /// Gives an idle session up to a second to leave a drained server of Spark 4.1. Other sessions do not wait. Without
     /// this wait, a client that never pauses would keep a drained server running. Call it before a statement is accepted.
     pub async fn wait_for_drain(&self, caller: &Caller, session: &SessionId) {
         if !self.is_about_to_leave(session) {

@@ -28,8 +28,18 @@ async fn real_a_running_statement_is_cancelled() -> Result<()> {
     assert!(ended.result.is_none(), "{:?}", ended.result);
 
     let again = api.cancel("default", &job).await?.statement;
+    // The usage of the statement can arrive between the two calls.
     assert_eq!(
-        again, ended,
+        (
+            &again.state,
+            &again.cancel_requested_at,
+            &again.completed_at
+        ),
+        (
+            &ended.state,
+            &ended.cancel_requested_at,
+            &ended.completed_at
+        ),
         "a cancel of an ended statement changes nothing"
     );
     assert_succeeded(
