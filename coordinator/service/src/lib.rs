@@ -84,6 +84,7 @@ pub use rights::explain::{ObjectRights, RightsQuestion};
 pub use rights::hand_over::HandOver;
 pub use rights::refusals::LackedRight;
 pub use sessions::conf::without_ignored;
+pub use sessions::drains::can_move_while_busy;
 pub use sessions::losses::{losses, reasons_to_stay};
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};

@@ -13,7 +13,6 @@ use futures::future::join_all;
 use libra_actors::ports::{Proposed, RegistryPort, SessionView};
 use libra_actors::spark::{
     Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
-    supports_operation_status,
 };
 use libra_proto::registry::{
     Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
@@ -22,7 +21,8 @@ use libra_proto::sql::may_change_session;
 use libra_proto::types::{JobId, SessionId, parked_endpoint};
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, Endpoints, GroupLoad, RaftRegistry, exit_on_panic, reasons_to_stay,
+    BackgroundService, Endpoints, GroupLoad, RaftRegistry, can_move_while_busy, exit_on_panic,
+    reasons_to_stay,
 };
 use libra_storage::live::LiveStatuses;
 use tokio::time::{sleep, timeout};
@@ -489,11 +489,8 @@ fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
 fn can_leave(view: &SessionView, to: &str, can_stay: impl Fn(&StatementRecord) -> bool) -> bool {
     let session = &view.session;
     // A parked session has no actor that could finish a statement.
-    let may_leave_statements = to != parked_endpoint(session.group())
-        && session
-            .incarnation
-            .as_ref()
-            .is_some_and(|it| it.remembers_operations && supports_operation_status(it));
+    let may_leave_statements =
+        to != parked_endpoint(session.group()) && can_move_while_busy(session);
     session.state() == SessionState::Open
         && session.keeps_state
         // A move also restarts the runners of the statements that an earlier move has left behind.

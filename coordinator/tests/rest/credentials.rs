@@ -123,7 +123,12 @@ async fn a_cluster_with_a_chosen_token_stays_closed() {
         token: Some(token),
         first_admin: true,
     };
+    // A request that comes before the commit waits for it.
+    let mut early = Box::pin(me(&node.client, b"Bearer chosen"));
+    let waited = tokio::time::timeout(Duration::from_millis(100), &mut early).await;
+    assert!(waited.is_err(), "the request has not waited");
     node.propose(Kind::PutToken(put)).await;
+    assert_eq!(early.await.status, StatusCode::OK);
     node.make_session("default").await;
     let statements = "/api/v1/sessions/default/statements";
     let code = r#"{"code": "SELECT 1"}"#;

@@ -61,7 +61,7 @@ async fn launch(node: &TestNode) -> ServerRecord {
 /// Makes the server ready, and puts the parked session `ann` on it.
 async fn place_ann(node: &TestNode, server: ServerRecord) {
     let session = node.client.get("/api/v1/sessions/ann").await.json;
-    let place = PlaceSession {
+    let placement = PlaceSession {
         session_id: "ann".to_owned(),
         epoch: session["epoch"].as_u64().unwrap(),
         server: server.id.clone(),
@@ -77,7 +77,7 @@ async fn place_ann(node: &TestNode, server: ServerRecord) {
         ..server
     }))
     .await;
-    node.propose(Kind::PlaceSession(place)).await;
+    node.propose(Kind::PlaceSession(placement)).await;
 }
 
 /// Opens the session `ann` on a new server with the plug-in. Returns the id of its Spark session.
@@ -413,8 +413,8 @@ async fn a_group_says_when_a_server_forgets_operation_ids() {
         open_ann(&node, !forgets).await;
         let caller = node.service.caller(Instant::now());
         let groups = node.service.server_groups(&caller).await.unwrap();
-        let found: Vec<_> = groups.iter().map(|it| it.forgets_operations).collect();
-        assert_eq!(found, [false, forgets]);
+        let reported: Vec<_> = groups.iter().map(|it| it.forgets_operations).collect();
+        assert_eq!(reported, [false, forgets]);
         node.stop().await;
     }
 }

@@ -303,11 +303,28 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
 
 #[tokio::test]
 async fn a_client_that_never_pauses_leaves_a_drained_server_of_spark_4_1() -> Result<()> {
-    let (_stubs, [old, next]) = two_stubs(Settings {
-        keeps_state: true,
+    drain_under_a_busy_client(Settings {
         profile: Profile::Spark41,
         spark_version: "4.1.0".into(),
         ..Settings::default()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_client_that_never_pauses_leaves_a_drained_server_that_forgets_operation_ids()
+-> Result<()> {
+    drain_under_a_busy_client(Settings {
+        operation_memory_ms: 60_000,
+        ..Settings::default()
+    })
+    .await
+}
+
+async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
+    let (_stubs, [old, next]) = two_stubs(Settings {
+        keeps_state: true,
+        ..settings
     })
     .await?;
     let coordinator = Libra::on(&old).start().await?;
@@ -326,9 +343,9 @@ async fn a_client_that_never_pauses_leaves_a_drained_server_of_spark_4_1() -> Re
         anyhow::Ok(())
     };
     let client = async {
-        // On a busy machine, a move can miss the first gap.
+        // On a busy machine, a move can miss the first gaps.
         let mut gaps = 0;
-        while gaps < 2 {
+        while gaps < 3 {
             api.try_submit("default", &sql("delay_ms=1000"), 30)
                 .await?
                 .json::<Value>(&[200])?;

@@ -14,10 +14,11 @@ use libra_config::Authentication;
 use libra_proto::registry::{ExternalGroups, GroupSource, TokenRecord};
 use libra_proto::types::{BatchId, JobId, sorted_names};
 use libra_raft::registry::Registry;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::auth::jwt::{Claims, LEEWAY_SECONDS};
 use crate::auth::tokens::{BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, parts};
+use crate::registry::consensus::wait_for_leader;
 use crate::{ErrorCode, Identity, Role, Service, ServiceError};
 
 /// Maximum time between two checks of an open stream's credential.
@@ -89,6 +90,13 @@ impl Service {
         if self.inner.registry.handle.leader().is_none() {
             return Err(ServiceError::no_leader(false));
         }
+        let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
+        let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
+        if is_bootstrap {
+            // A new cluster is ready a moment before its leader has committed this token.
+            let until = Instant::now() + self.inner.options.leader_wait;
+            wait_for_leader(until, || self.has_had_admin()).await?;
+        }
         if accepts(Authentication::Token)
             && let Some(identity) = self.identity_of_token(token)
         {
@@ -108,13 +116,6 @@ impl Service {
             )
         {
             return Ok(identity);
-        }
-        let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
-        let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
-        if is_bootstrap && !self.has_had_admin() {
-            // The bootstrap token becomes valid once the leader has committed it. Until then, the client gets an error
-            // that makes it retry.
-            return Err(ServiceError::no_leader(false));
         }
         // The directory must never see a token, not even one that this node refuses.
         let is_token = parts(token).is_some() || jsonwebtoken::decode_header(token).is_ok();

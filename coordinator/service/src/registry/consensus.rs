@@ -20,6 +20,20 @@ const RETRY_EVERY: Duration = Duration::from_millis(25);
 // it knows about the outcome.
 const GRACE: Duration = Duration::from_millis(100);
 
+/// Waits for a condition that needs a leader. At the deadline `until`, fails with an error that lets the client retry.
+pub(crate) async fn wait_for_leader(
+    until: Instant,
+    condition: impl Fn() -> bool,
+) -> Result<(), ServiceError> {
+    while !condition() {
+        if Instant::now() + RETRY_EVERY >= until {
+            return Err(ServiceError::no_leader(false));
+        }
+        sleep(RETRY_EVERY).await;
+    }
+    Ok(())
+}
+
 impl Service {
     /// Returns a caller without a name, for a request that arrived at `arrival`. The deadline is counted from this
     /// time.
@@ -104,9 +118,7 @@ impl Service {
     ) -> Result<Result<applied::Result, Rejection>, ServiceError> {
         let until = caller.leader_deadline();
         // Without a leader nothing is proposed, so the error can say that nothing has changed.
-        if !self.leader_is_known(until).await {
-            return Err(ServiceError::no_leader(false));
-        }
+        wait_for_leader(until, || self.inner.registry.handle.leader().is_some()).await?;
         let mut in_doubt = false;
         let mut disk_full = false;
         let command = self.command(caller, kind);
@@ -146,18 +158,6 @@ impl Service {
             Some(Err(_)) => Err(ServiceError::no_leader(in_doubt)),
             // The last attempt was interrupted: the command may be in the log.
             None => Err(ServiceError::no_leader(true)),
-        }
-    }
-
-    async fn leader_is_known(&self, until: Instant) -> bool {
-        loop {
-            if self.inner.registry.handle.leader().is_some() {
-                return true;
-            }
-            if Instant::now() + RETRY_EVERY >= until {
-                return false;
-            }
-            sleep(RETRY_EVERY).await;
         }
     }
 

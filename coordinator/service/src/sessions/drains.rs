@@ -1,9 +1,9 @@
-//! Lets sessions leave a drained server of Spark 4.1, where they can move only between their statements.
+//! Some sessions can move only while they are idle. This module gives them time to leave a drained server.
 
 use std::time::Duration;
 
 use libra_actors::spark::supports_operation_status;
-use libra_proto::registry::SessionState;
+use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::types::{SessionId, parked_endpoint};
 use tokio::time::{Instant, timeout_at};
 
@@ -13,9 +13,16 @@ use crate::{Caller, Service};
 /// The owner of a session looks for possible moves every 250 ms, so it gets four tries.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
+/// Whether the session can move while its statements run. For that, Spark must say which of them it has received.
+/// Spark 4.1 cannot, nor can a server that forgets operation ids.
+pub fn can_move_while_busy(session: &SessionRecord) -> bool {
+    let incarnation = session.incarnation.as_ref();
+    incarnation.is_some_and(|it| it.remembers_operations && supports_operation_status(it))
+}
+
 impl Service {
-    /// Gives an idle session up to a second to leave a drained server of Spark 4.1. Other sessions do not wait. Without
-    /// this wait, a client that never pauses would keep a drained server running. Call it before a statement is accepted.
+    /// Gives an idle session up to a second to leave a drained server, unless it [`can_move_while_busy`]. Without this
+    /// wait, a client that never pauses would keep a drained server running. Call it before a statement is accepted.
     pub async fn wait_for_drain(&self, caller: &Caller, session: &SessionId) {
         if !self.is_about_to_leave(session) {
             return;
@@ -32,7 +39,7 @@ impl Service {
             let session = registry.session(id)?;
             let needs_pause = registry.is_being_emptied(registry.server(&session.endpoint)?)
                 && session.state() == SessionState::Open
-                && !supports_operation_status(session.incarnation.as_ref()?);
+                && !can_move_while_busy(session);
             (needs_pause && registry.counts(id).running == 0).then(|| session.clone())
         });
         idle.is_some_and(|session| {

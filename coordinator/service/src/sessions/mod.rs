@@ -2,7 +2,7 @@
 
 pub(crate) mod conf;
 pub(crate) mod default_session;
-mod drains;
+pub(crate) mod drains;
 pub(crate) mod losses;
 pub(crate) mod moves;
 pub(crate) mod names;

@@ -14,7 +14,7 @@ use arrow_flight::sql::{
 };
 use arrow_flight::{FlightDescriptor, FlightInfo};
 use futures::TryStreamExt as _;
-use libra_tests::harness::{Libra, Marker, SharedSpark, until_some};
+use libra_tests::harness::{Libra, Marker, SharedSpark};
 use prost::Message as _;
 use tonic::Request;
 use tonic::transport::{Channel, Endpoint};
@@ -28,13 +28,10 @@ const TOKEN: &str = "a-token-of-the-operators-choice";
 async fn connect(node: &Libra) -> Result<Driver> {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
     let channel = endpoint.timeout(TIME_LIMIT).connect().await?;
-    until_some("the operator's token to count", TIME_LIMIT, || async {
-        let mut driver = Driver::new(channel.clone());
-        // The password is the token. For later calls the driver uses the token that the handshake returns.
-        let accepted = driver.handshake("ann", TOKEN).await;
-        Ok(accepted.is_ok().then_some(driver))
-    })
-    .await
+    let mut driver = Driver::new(channel);
+    // The password is the token. For later calls the driver uses the token that the handshake returns.
+    driver.handshake("ann", TOKEN).await?;
+    Ok(driver)
 }
 
 async fn read(driver: &mut Driver, info: FlightInfo) -> Result<Vec<RecordBatch>> {

@@ -180,10 +180,7 @@ async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
 }
 
 async fn ensure_outage(node: &Libra, reason: &str) -> Result<()> {
-    until("a token to count", TIME_LIMIT, || {
-        is_accepted(&node.api, BOOTSTRAP)
-    })
-    .await?;
+    ensure!(is_accepted(&node.api, BOOTSTRAP).await?);
     let text = me(&node.api, "bob", "bob-password")
         .await?
         .expect(&[503])?

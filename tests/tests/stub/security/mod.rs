@@ -103,10 +103,6 @@ async fn everybody_may_do_what_the_tables_say() -> Result<()> {
         .await?;
     let (api, grpc, credentials) = (&node.api, node.grpc(), Credentials::new()?);
     credentials.keep("admin", BOOTSTRAP)?;
-    until_some("the bootstrap token to count", TIME_LIMIT, || async {
-        Ok(is_accepted(api, BOOTSTRAP).await?.then_some(()))
-    })
-    .await?;
     credentials
         .create("alice", grpc, " --group analysts")
         .await?;

@@ -143,14 +143,6 @@ impl World {
             thrift_port: node.thrift(),
             thrift_handles: Default::default(),
         };
-        until_some("the bootstrap token to count", TIME_LIMIT, || async {
-            Ok(world
-                .ask_rest(Caller::Admin, "GET /api/v1/me", "")
-                .await?
-                .is('+')
-                .then_some(()))
-        })
-        .await?;
         for (caller, user, role) in [
             (Caller::Alice, "alice", ""),
             (Caller::Bob, "bob", ""),
