@@ -95,7 +95,8 @@ pub struct CreateSessionRequest {
     pub timeout_minutes: Option<u64>,
 }
 
-fn parameters_schema() -> Schema {
+/// The schema of a statement's parameters, in requests and in responses.
+pub(crate) fn parameters_schema() -> Schema {
     ObjectBuilder::new()
         .schema_type(SchemaType::from_iter([
             Type::Array,

@@ -57,8 +57,9 @@ pub struct ServerGroupSettings {
     #[schema(maximum = 1000)]
     #[serde(deserialize_with = "whole_opt")]
     pub min: Option<u64>,
-    /// Maximum number of servers; 4 by default. During a replacement there can be one more.
-    #[schema(minimum = 1, maximum = 1000)]
+    /// Maximum number of servers; 4 by default. During a replacement there can be one more. A request can set up to 1000;
+    /// a group that `libra.session.max-sessions` defines can show more.
+    #[schema(minimum = 1)]
     #[serde(deserialize_with = "whole_opt")]
     pub max: Option<u64>,
     /// Number of warm servers beyond the need; 0 by default.
@@ -68,7 +69,7 @@ pub struct ServerGroupSettings {
     /// How long the need must have been lower before a server is drained; 10 by default.
     #[schema(minimum = 0.001, maximum = 100000)]
     pub idle_minutes: Option<f64>,
-    /// The age at which a server is replaced; 24 by default, 0 = never.
+    /// The age at which a server is replaced; 24 by default. 0 = never, else at least 0.001.
     #[schema(minimum = 0, maximum = 100000)]
     pub max_age_hours: Option<f64>,
     /// Number of statements that run at once on each server; by default 0, which means the setting `scheduler.slots`.

@@ -9,6 +9,7 @@ use libra_proto::types::{JobId, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::request::parameters_schema;
 use crate::{Rows, StatementResult, Timestamp, Usage};
 
 /// A statement, with its state and its result.
@@ -55,7 +56,7 @@ pub struct Statement {
     #[schema(example = "SELECT 1")]
     pub code: String,
     /// The values for the parameter markers in the statement's text.
-    #[schema(value_type = Option<Object>)]
+    #[schema(schema_with = parameters_schema)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Value>,
     /// The description from the request.

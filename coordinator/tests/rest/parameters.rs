@@ -19,6 +19,36 @@ async fn parameters_are_kept_with_their_statement() {
 }
 
 #[tokio::test]
+async fn a_double_keeps_its_last_digit() {
+    let node = TestNode::shared().await;
+    // As text, because this test parses JSON with the same library as the server.
+    let parameters = r#""parameters":[1000000.0000000001]"#;
+    let body = format!(r#"{{"code":"SELECT ?",{parameters}}}"#);
+    let accepted = node.client.post(STATEMENTS, &body).await;
+    assert!(accepted.text().contains(parameters), "{}", accepted.text());
+}
+
+#[tokio::test]
+async fn no_form_of_parameter_shows_a_password() {
+    let node = TestNode::shared().await;
+    let url = "https://ann:hunter2@host/a";
+    for value in [json!(url), json!({ "type": "STRING", "value": url })] {
+        for (code, parameters) in [
+            ("SELECT ?", json!([value])),
+            ("SELECT :u", json!({ "u": value })),
+        ] {
+            let body = json!({ "code": code, "parameters": parameters });
+            let accepted = node.client.post(STATEMENTS, &body.to_string()).await;
+            let shown = accepted.json["parameters"].to_string();
+            assert!(
+                shown.contains("@host/a") && !shown.contains("hunter2"),
+                "{shown}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_parameter_that_spark_cannot_take_is_named() {
     let node = TestNode::shared().await;
     let body =

@@ -136,22 +136,29 @@ fn changed_error(error: &StatementError) -> Option<StatementError> {
 /// Returns a statement's parameters, a JSON object or list, with their secrets replaced; `None` if they have no
 /// secrets. If a parameter has the name of a secret, its whole value is replaced.
 fn changed_parameters(parameters: &str) -> Option<String> {
-    let Ok(Value::Object(mut values)) = serde_json::from_str(parameters) else {
+    let Ok(values @ Value::Object(_)) = serde_json::from_str(parameters) else {
         return changed(parameters);
     };
-    let mut has_changed = false;
-    for (name, value) in &mut values {
-        let shown = match value {
-            _ if is_secret(name) => Some(REDACTED.to_owned()),
-            Value::String(text) => changed(text),
-            _ => None,
-        };
-        if let Some(shown) = shown {
-            *value = Value::String(shown);
-            has_changed = true;
-        }
+    let shown = redact_json(&values);
+    (shown != values).then(|| shown.to_string())
+}
+
+fn redact_json(value: &Value) -> Value {
+    match value {
+        Value::String(text) => redact(text).into(),
+        Value::Array(items) => items.iter().map(redact_json).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| {
+                if is_secret(name) {
+                    (name, REDACTED.into())
+                } else {
+                    (name, redact_json(value))
+                }
+            })
+            .collect(),
+        _ => value.clone(),
     }
-    has_changed.then(|| Value::Object(values).to_string())
 }
 
 #[cfg(test)]

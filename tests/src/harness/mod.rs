@@ -56,7 +56,7 @@ pub use libra::{Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary}
 pub use marker::Marker;
 pub use metastore::Metastore;
 pub use past::restore_past;
-pub use ports::free_port;
+pub use ports::{free_port, free_ports};
 pub use process::{GroupProcess, Signal};
 pub use provider::IdentityProvider;
 pub use proxy::{Flow, Links};

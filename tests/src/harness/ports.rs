@@ -2,44 +2,116 @@
 //!
 //! **Invariant:** never from the kernel's ephemeral range, where a port that was free a moment ago
 //! may become the source of an outgoing connection.
+//!
+//! A port also looks free before its server has started, and after a test has killed it. So a process locks a block of
+//! ports before it uses them. The lock is a UDP socket on the block's first port; the kernel releases it when the
+//! process ends.
 
-use std::net::{Ipv4Addr, TcpListener};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-const FIRST: u32 = 20_000;
-const COUNT: u32 = 12_000;
+const PORTS: Range<u16> = 20_000..32_000;
+const BLOCK_SIZE: u16 = 50;
+/// A long scenario releases its oldest blocks, so that it does not use up the range.
+const MAX_LOCKS: usize = 60;
 
-/// Chooses a free port of 127.0.0.1. Processes begin the search at different numbers, so that
-/// parallel tests do not choose the same port.
+/// Chooses a free TCP port of 127.0.0.1 that no parallel test gets.
 ///
 /// # Errors
 /// If no port of the range is free.
 pub fn free_port() -> Result<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let start = std::process::id().wrapping_mul(61);
-    (0..COUNT)
-        .find_map(|_| {
-            let step = NEXT.fetch_add(1, Ordering::Relaxed);
-            let port = FIRST + start.wrapping_add(step) % COUNT;
-            let port = u16::try_from(port).ok()?;
-            TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-                .ok()
-                .map(|_| port)
-        })
-        .context("no free port between 20000 and 32000 on 127.0.0.1")
+    free_ports(1)
+}
+
+/// Chooses `count` ports in a row, at most 50, as [`free_port`] does. Returns the first.
+///
+/// # Errors
+/// If the range has no such row.
+pub fn free_ports(count: u16) -> Result<u16> {
+    static ALLOCATOR: Mutex<Option<Allocator>> = Mutex::new(None);
+    let mut allocator = ALLOCATOR.lock().unwrap_or_else(PoisonError::into_inner);
+    allocator.get_or_insert_default().take(count)
+}
+
+#[derive(Default)]
+struct Allocator {
+    locks: VecDeque<UdpSocket>,
+    /// The ports of the newest block that nobody has got yet.
+    unused: Range<u16>,
+}
+
+impl Allocator {
+    fn take(&mut self, count: u16) -> Result<u16> {
+        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        for _ in PORTS {
+            if self.unused.len() < usize::from(count) {
+                self.lock_block()?;
+                continue;
+            }
+            let first = self.unused.start;
+            self.unused.start += count;
+            if (first..first + count).all(is_free) {
+                return Ok(first);
+            }
+        }
+        anyhow::bail!("no {count} ports in a row are free in {PORTS:?} on 127.0.0.1")
+    }
+
+    fn lock_block(&mut self) -> Result<()> {
+        let mut blocks: Vec<_> = PORTS.step_by(BLOCK_SIZE.into()).collect();
+        // Processes begin at different blocks, because the servers of a test can outlive it for a moment.
+        let start = usize::try_from(std::process::id())? % blocks.len();
+        blocks.rotate_left(start);
+        let (first, lock) = blocks
+            .into_iter()
+            .find_map(|first| Some((first, UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?)))
+            .with_context(|| format!("other tests have locked all ports in {PORTS:?}"))?;
+        self.unused = first..first + BLOCK_SIZE;
+        self.locks.push_back(lock);
+        if self.locks.len() > MAX_LOCKS {
+            self.locks.pop_front();
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn two_calls_give_two_ports_that_can_be_bound() {
-        let (a, b) = (free_port().unwrap(), free_port().unwrap());
-        assert_ne!(a, b);
-        TcpListener::bind((Ipv4Addr::LOCALHOST, a)).unwrap();
-        TcpListener::bind((Ipv4Addr::LOCALHOST, b)).unwrap();
+    fn two_tests_that_begin_at_the_same_block_share_no_port() {
+        let mut tests = [Allocator::default(), Allocator::default()];
+        let mut given = BTreeSet::new();
+        for _ in 0..BLOCK_SIZE {
+            for test in &mut tests {
+                let first = test.take(3).unwrap();
+                assert!((first..first + 3).all(|port| given.insert(port)), "{first}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_row_has_no_port_that_is_in_use() {
+        let mut allocator = Allocator::default();
+        let first = allocator.take(3).unwrap();
+        let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, first + 1)).unwrap();
+        allocator.unused.start = first;
+        let next = allocator.take(3).unwrap();
+        assert!(!(next..next + 3).contains(&(first + 1)), "{next}");
+    }
+
+    #[test]
+    fn a_long_scenario_gets_more_ports_than_the_range_has() {
+        let mut allocator = Allocator::default();
+        for _ in 0..=PORTS.len() {
+            allocator.take(1).unwrap();
+        }
     }
 }

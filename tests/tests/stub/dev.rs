@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Api, GroupProcess, Signal, State, Submit, built_binary, free_port, until, until_some,
+    Api, GroupProcess, Signal, State, Submit, built_binary, free_port, free_ports, until,
+    until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, stub};
 use tempfile::TempDir;
 
 const CACHE_VARIABLE: &str = "LIBRA_CACHE_DIR";
-const NODES: u64 = 3;
+const NODES: u16 = 3;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running `libra dev`.
@@ -100,15 +101,6 @@ impl Dev {
     }
 }
 
-/// First of [`NODES`] ports in a row. No other call of [`free_port`] in this process returns them.
-fn consecutive_ports() -> Result<u16> {
-    let first = free_port()?;
-    for _ in 1..NODES {
-        free_port()?;
-    }
-    Ok(first)
-}
-
 fn is_running(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"));
     // A zombie has ended, but its parent has not read its exit status.
@@ -123,7 +115,7 @@ async fn until_ended(pids: &[u32]) -> Result<()> {
 }
 
 fn nodes(first: u16) -> Result<Vec<Api>> {
-    let ports = (first..).take(usize::try_from(NODES)?);
+    let ports = (first..).take(usize::from(NODES));
     ports
         .map(|port| Api::new(&format!("http://127.0.0.1:{port}")))
         .collect()
@@ -132,7 +124,7 @@ fn nodes(first: u16) -> Result<Vec<Api>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_serve_say_who_says_what_and_end_together() -> Result<()> {
     let (stub, folder) = (stub().await?, tempfile::tempdir()?);
-    let (port, grpc) = (consecutive_ports()?, consecutive_ports()?);
+    let (port, grpc) = (free_ports(NODES)?, free_ports(NODES)?);
     let first = port.to_string();
     let grpc = format!("libra.node.grpc=127.0.0.1:{grpc}");
     let arguments = [
@@ -195,10 +187,10 @@ async fn three_nodes_serve_say_who_says_what_and_end_together() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in() -> Result<()> {
     let (stub, folder) = (stub().await?, tempfile::tempdir()?);
-    let port = consecutive_ports()?;
+    let port = free_ports(NODES)?;
     let _taken = std::net::TcpListener::bind(("127.0.0.1", port))?;
     let first = port.to_string();
-    let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);
+    let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_ports(NODES)?);
     let arguments = [
         "--nodes",
         "2",
@@ -250,7 +242,7 @@ async fn a_number_that_makes_no_cluster_is_refused() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_three_nodes_and_a_spark_of_its_own_end_together() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let (port, grpc, spark) = (consecutive_ports()?, consecutive_ports()?, free_port()?);
+    let (port, grpc, spark) = (free_ports(NODES)?, free_ports(NODES)?, free_port()?);
     let (first, connect) = (port.to_string(), spark.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{grpc}");
     let arguments = [

@@ -27,9 +27,9 @@ def set_pool(name, **settings):
     return call("PATCH", f"pools/{name}", settings)
 
 
-def submit(sql, pool="default", wait=0):
-    """Returns the statement. Each pool has its own user."""
-    return call("POST", f"sessions/default/statements?wait={wait}", {"code": sql, "pool": pool, "user": f"of-{pool}"})
+def submit(sql, pool="default", wait=0, **fields):
+    """Returns the statement. Each pool has its own user. `fields` are added to the request."""
+    return call("POST", f"sessions/default/statements?wait={wait}", {"code": sql, "pool": pool, "user": f"of-{pool}", **fields})
 
 
 def current(statement, wait=0):

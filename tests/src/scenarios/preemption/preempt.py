@@ -29,7 +29,8 @@ def check(kind, found, wanted):
 
 
 def victim(sql):
-    statements.append(statement := submit(sql, VICTIMS))
+    # The load repeats its queries, and a reused result has no tasks to preempt.
+    statements.append(statement := submit(sql, VICTIMS, reuse=False))
     return rows_of(statement)
 
 

@@ -113,7 +113,7 @@ impl Query {
             let plain = text.starts_with(|c: char| c.is_ascii_digit()) && text.bytes().all(number);
             let seconds: f64 = text.parse().ok().filter(|_| plain)?;
             let duration = Duration::try_from_secs_f64(seconds).ok()?;
-            (duration <= Duration::from_secs(u64::from(max))).then_some(duration)
+            (seconds <= f64::from(max)).then_some(duration)
         })
         .unwrap_or(default)
     }

@@ -215,6 +215,18 @@ mod tests {
     }
 
     #[test]
+    fn a_statement_may_show_its_parameters_as_a_list_or_as_an_object() {
+        let document = document();
+        let schema = json!({ "$ref": "#/components/schemas/Statement" });
+        let list = &BODIES["GET /api/v1/statements"]["200"]["application/json"];
+        let mut statement = list["statements"][0].clone();
+        for parameters in [json!([]), json!([1]), json!({ "a": 1 })] {
+            statement["parameters"] = parameters;
+            assert_eq!(wrong(&document, &schema, &statement, "body"), [""; 0]);
+        }
+    }
+
+    #[test]
     fn the_check_sees_what_does_not_fit() {
         let document = document();
         let schema = json!({ "$ref": "#/components/schemas/PutPoolRequest" });

@@ -53,10 +53,6 @@ const COMMON_RESPONSES: [(&str, &str); 11] = [
     ("504", "The request took too long"),
 ];
 
-/// Error responses that any route with a request body can return.
-const BODY_RESPONSES: [(&str, &str); 2] =
-    [("413", "Body too long"), ("415", "The body is not JSON")];
-
 /// Statuses of the responses that have the header `Retry-After`.
 const RETRYABLE: [&str; 2] = ["429", "503"];
 
@@ -86,8 +82,13 @@ fn full_document() -> openapi::OpenApi {
 /// Adds the parts that are not defined at the handler: common responses, formats and examples.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
     let responses = &mut operation.responses.responses;
-    let with_body = operation.request_body.iter().flat_map(|_| BODY_RESPONSES);
-    for (status, description) in COMMON_RESPONSES.into_iter().chain(with_body) {
+    // A route that wants no body still reads it, to say that it wants none.
+    let too_long = (method != "GET").then_some(("413", "Body too long"));
+    let not_json = operation
+        .request_body
+        .as_ref()
+        .map(|_| ("415", "The body is not JSON"));
+    for (status, description) in COMMON_RESPONSES.into_iter().chain(too_long).chain(not_json) {
         responses
             .entry(status.to_owned())
             .or_insert_with(|| RefOr::T(openapi::Response::new(description)));

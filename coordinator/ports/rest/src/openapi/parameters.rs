@@ -2,8 +2,10 @@
 
 use libra_storage::history::{CONDITIONS, Condition, Values};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, Schema, SchemaFormat, Type};
+use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::openapi::{RefOr, Required};
+
+use crate::routes::usage;
 
 const SESSION_ID: &str = "^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$";
 const JOB_ID: &str = "^job-[1-9][0-9]{0,18}$";
@@ -24,11 +26,10 @@ const BATCH_STATES: [&str; 6] = [
     "cancelled",
 ];
 const BIGINTS: [&str; 2] = ["number", "string"];
-const USAGE_BY: [&str; 3] = ["user", "pool", "tag"];
 
 enum Form {
     Pattern(&'static str),
-    OneOf(&'static [&'static str]),
+    OneOf(Vec<&'static str>),
 }
 
 /// Adds the filter parameters to the operations that list statements.
@@ -48,7 +49,7 @@ fn parameter(condition: &Condition) -> Parameter {
         Values::Text(_) | Values::State => ObjectBuilder::new().schema_type(Type::String),
         Values::Time => ObjectBuilder::new()
             .schema_type(Type::String)
-            .format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime))),
+            .description(Some(condition.allowed().to_string())),
         Values::Milliseconds => ObjectBuilder::new()
             .schema_type(Type::Integer)
             .minimum(Some(0)),
@@ -81,7 +82,7 @@ fn restrict(path: &str, parameter: &mut Parameter) {
     let text = ObjectBuilder::new().schema_type(Type::String);
     let text = match form(path, &parameter.name) {
         Some(Form::Pattern(pattern)) => text.pattern(Some(pattern)),
-        Some(Form::OneOf(words)) => text.enum_values(Some(words.iter().copied())),
+        Some(Form::OneOf(words)) => text.enum_values(Some(words)),
         None => return,
     };
     parameter.schema = Some(RefOr::T(Schema::Object(text.build())));
@@ -93,7 +94,7 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "after" if path.ends_with("/sessions") => SESSION_ID,
         "batchId" => BATCH_ID,
         "after" if path.ends_with("/batches") => BATCH_ID,
-        "state" if path.ends_with("/batches") => return Some(Form::OneOf(&BATCH_STATES)),
+        "state" if path.ends_with("/batches") => return Some(Form::OneOf(BATCH_STATES.into())),
         "jobId" | "after" => JOB_ID,
         "pool" => POOL,
         "name" if path.contains("/pools/") => POOL,
@@ -103,9 +104,9 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "X-Libra-User" => USER,
         "user" if path.ends_with("/statements") || path.ends_with("/batches") => USER,
         "Last-Event-ID" => EVENT_ID,
-        "state" => return Some(Form::OneOf(&STATES)),
-        "bigint" => return Some(Form::OneOf(&BIGINTS)),
-        "by" => return Some(Form::OneOf(&USAGE_BY)),
+        "state" => return Some(Form::OneOf(STATES.into())),
+        "bigint" => return Some(Form::OneOf(BIGINTS.into())),
+        "by" => return Some(Form::OneOf(usage::BY.map(|(word, _)| word).into())),
         _ => return None,
     };
     Some(Form::Pattern(pattern))

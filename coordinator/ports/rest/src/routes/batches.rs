@@ -56,6 +56,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         (status = 201, description = "The batch was accepted", body = Batch,
             headers(("Location" = String, description = "Its URL"))),
         (status = 409, description = "No Spark cluster runs batches"),
+        (status = 410, description = "The batch of this Idempotency-Key is no longer kept"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
         (status = 429, description = "A limit is reached"),
     ))]
@@ -179,6 +180,7 @@ pub(crate) async fn get(
             (String = "application/x-ndjson"),
         )),
         (status = 404, description = "No such batch"),
+        (status = 410, description = "The log is no longer kept"),
     ))]
 pub(crate) async fn log(
     State(api): State<Api>,

@@ -50,7 +50,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("sessionId" = String, Path, description = "The session's id", example = "default"),
         ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
         ("offset" = Option<u64>, Query, description = "The first row (JSON and CSV)"),
-        ("limit" = Option<u64>, Query, minimum = 1, maximum = 10000,
+        ("limit" = Option<u64>, Query, minimum = 1,
             description =
                 "The most rows to return. JSON: up to 10000, by default 1000. CSV: any number, by \
                  default all"),
@@ -68,6 +68,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         )),
         (status = 404, description = "No such statement"),
         (status = 409, description = "The statement has not ended, or has no result"),
+        (status = 410, description = "The result is no longer kept"),
     ))]
 pub(crate) async fn get(
     State(api): State<Api>,

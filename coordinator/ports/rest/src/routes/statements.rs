@@ -74,6 +74,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
             headers(("Location" = String, description = "Its URL"))),
         (status = 404, description = "No such session"),
         (status = 409, description = "The session is closing or has failed"),
+        (status = 410, description = "The statement of this Idempotency-Key is no longer kept"),
         (status = 413, description = "Body or text too long"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
         (status = 429, description = "A limit is reached"),
@@ -169,7 +170,10 @@ fn with_headers(mut response: Response, caller: &Caller, submitted: &Submitted) 
         ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
-        (status = 200, description = "The statements", body = StatementList),
+        (status = 200, description = "The statements", content(
+            (StatementList = "application/json"),
+            (String = "application/x-ndjson"),
+        )),
         (status = 404, description = "No such session"),
     ))]
 pub(crate) async fn list_of_session(
@@ -191,7 +195,12 @@ pub(crate) async fn list_of_session(
         ("after" = Option<String>, Query, description = "Only statements accepted before this one"),
         ("stale" = Option<bool>, Query, description = super::STALE),
     ),
-    responses((status = 200, description = "The statements", body = StatementList)))]
+    responses(
+        (status = 200, description = "The statements", content(
+            (StatementList = "application/json"),
+            (String = "application/x-ndjson"),
+        )),
+    ))]
 pub(crate) async fn list_all(
     State(api): State<Api>,
     AnyHead(head): AnyHead,
