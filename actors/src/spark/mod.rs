@@ -46,7 +46,7 @@ pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
     CatalogObject, CoreWait, Cores, GrantAnswer, GrantRequest, Operations, OwnedObjects,
-    PromiseReport, SparkOperation, StoppedWrite, TableWait, WritePhase,
+    PromiseReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use pushed_state::{
     GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON,

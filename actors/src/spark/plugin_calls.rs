@@ -234,25 +234,29 @@ pub struct PromiseReport {
     pub cure: String,
 }
 
-/// What the plug-in knows about a write that somebody has tried to stop.
+/// What the plug-in knows about an operation that has failed, or that somebody has tried to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoppedWrite {
-    pub phase: WritePhase,
+    pub changes: VisibleChanges,
     /// The plug-in holds interrupts back, and the write will end by itself.
     pub is_ending: bool,
 }
 
-/// How far a write had come when it was stopped.
+/// What an operation has changed in tables, files and the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum WritePhase {
-    /// It has written nothing, and its commit will be refused.
-    BeforeCommit,
-    /// It commits once, after its last job. If a job fails, it has written nothing.
-    CommitsAfterJobs,
-    /// It may have committed, even if a job fails.
-    MayHaveCommitted,
+pub enum VisibleChanges {
+    /// Nothing, and the plug-in will refuse each change.
+    None,
+    /// Nothing yet. If the operation still runs, the plug-in cannot refuse its next change of the catalog.
+    NoneSoFar,
+    /// One DDL command has begun whose changes the plug-in cannot see. Nothing else has changed.
+    InCommand,
+    /// Something may have changed.
+    Possible,
+    /// The commit of a write has begun, and was not undone.
+    InCommit,
 }
 
 impl Client {
@@ -328,21 +332,16 @@ impl Client {
             .await
     }
 
-    /// What the plug-in knows about an operation that was interrupted; `None` if nothing. Without an answer the
-    /// operation may have committed.
+    /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. Afterwards the
+    /// plug-in refuses the operation's first commit.
     pub(crate) async fn stopped_write(
         &self,
         session_id: &str,
         operation_id: &str,
-    ) -> Option<StoppedWrite> {
+    ) -> Result<Option<StoppedWrite>, SparkError> {
         let key = format!("{STOPPED_WRITE_KEY}{session_id}/{operation_id}");
-        match self.ask_if_supported(STOPPED_WRITE_FEATURE, key).await {
-            Ok(write) => write.flatten(),
-            Err(_) => Some(StoppedWrite {
-                phase: WritePhase::MayHaveCommitted,
-                is_ending: false,
-            }),
-        }
+        let write = self.ask_if_supported(STOPPED_WRITE_FEATURE, key).await?;
+        Ok(write.flatten())
     }
 
     /// The result key of a query that has sent its last response, or why it has none.

@@ -134,8 +134,11 @@ impl SparkSession {
         self.client.may_have_tasks(operation_id).await
     }
 
-    /// What the plug-in knows about a write that was interrupted; `None` if nothing.
-    pub(crate) async fn stopped_write(&self, operation_id: &str) -> Option<StoppedWrite> {
+    /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing.
+    pub(crate) async fn stopped_write(
+        &self,
+        operation_id: &str,
+    ) -> Result<Option<StoppedWrite>, SparkError> {
         self.client
             .stopped_write(&self.session_id(), operation_id)
             .await

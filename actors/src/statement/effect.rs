@@ -1,12 +1,13 @@
-//! Determines what a statement may have written before Spark stopped it.
+//! Determines what a statement may have written before it failed, or before Spark stopped it.
 //!
-//! Only [`Effect::ask_spark`] calls Spark.
+//! **Invariant:** "nothing was written" needs evidence. The plug-in sees the commits, so its word counts first. Without
+//! it, the evidence is the text of the statement, its error, and how its jobs have ended.
 
-use libra_proto::registry::{StatementError, StatementRecord, StatementState};
-use libra_proto::sql::{Kind, is_one_of as is, next_token};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
+use libra_proto::sql::{Kind, can_write, is_one_of as is, next_token};
 use libra_proto::types::ErrorClass;
 
-use crate::spark::{Jobs, SparkSession, WritePhase};
+use crate::spark::{Jobs, SparkSession, VisibleChanges};
 
 use super::machine::{MAY_HAVE_WRITTEN, Stopped};
 
@@ -75,10 +76,9 @@ impl Effect {
         matches!(self, Self::Rows | Self::Deletion)
     }
 
-    /// Finds out how far a cancelled operation had come. The plug-in sees the commit, so its word counts before the
-    /// text of the statement.
+    /// Finds out how far a cancelled operation had come.
     pub(super) async fn ask_spark(
-        mut self,
+        self,
         spark: &SparkSession,
         operation: &str,
         mut known: Evidence,
@@ -86,10 +86,16 @@ impl Effect {
         if self == Self::Nothing || known.answered {
             return self.when_stopped(known);
         }
-        match spark.stopped_write(operation).await.map(|it| it.phase) {
-            Some(WritePhase::BeforeCommit) => return Stopped::BeforeAnyEffect,
-            Some(WritePhase::MayHaveCommitted) => return Stopped::Unclear,
-            Some(WritePhase::CommitsAfterJobs) => self = Self::Deletion,
+        let Ok(write) = spark.stopped_write(operation).await else {
+            return Stopped::Unclear;
+        };
+        match write.map(|it| it.changes) {
+            Some(VisibleChanges::None) => return Stopped::BeforeAnyEffect,
+            // The operation's own thread reports a failed job, so that thread has ended.
+            Some(VisibleChanges::NoneSoFar) if known.jobs == Some(Jobs::Failed) => {
+                return Stopped::BeforeAnyEffect;
+            }
+            Some(_) => return Stopped::Unclear,
             None => {}
         }
         if self.is_by_jobs() && known.jobs.is_none() {
@@ -120,8 +126,7 @@ pub async fn end_of_cancelled(
     let forwarded = statement.forwarded.as_ref();
     let effect = if forwarded.is_some_and(|forwarded| forwarded.only_reads) {
         Effect::Nothing
-    } else if forwarded.is_some() && statement.description.is_some() {
-        // The client's plan contains more than the SQL text: it may write the selected rows.
+    } else if statement.has_plan_around_sql() {
         Effect::Anything
     } else {
         Effect::of(&statement.code)
@@ -141,6 +146,118 @@ pub async fn end_of_cancelled(
             (StatementState::Failed, Some(error))
         }
     }
+}
+
+/// What a failed statement has written, and the error to report. Call this only after the operation has ended in Spark.
+///
+/// After a failure in the middle of a commit the error becomes `LIBRA_OUTCOME_UNKNOWN`, because Spark's own error would
+/// invite a retry.
+pub async fn end_of_failed(
+    spark: &SparkSession,
+    statement: &StatementRecord,
+    error: StatementError,
+) -> (Written, StatementError) {
+    if !statement.can_write() {
+        return (Written::Unspecified, error);
+    }
+    match ErrorClass::of_name(&error.error_class) {
+        Some(ErrorClass::OutcomeUnknown) => return (Written::Unknown, error),
+        Some(ErrorClass::ClientLost | ErrorClass::Interrupted) => return (Written::No, error),
+        _ => {}
+    }
+    let write = spark.stopped_write(&statement.operation_id).await;
+    let changes = write.ok().flatten().map(|it| it.changes);
+    if changes == Some(VisibleChanges::InCommit) {
+        let message = format!(
+            "the write has failed after its commit had begun: {}",
+            error.full_message()
+        );
+        return (Written::Unknown, ErrorClass::OutcomeUnknown.error(message));
+    }
+    if has_failed_before_changes(statement, &error, changes) {
+        (Written::No, error)
+    } else {
+        (Written::Unknown, error)
+    }
+}
+
+/// `changes` is the plug-in's report, if there is one.
+fn has_failed_before_changes(
+    statement: &StatementRecord,
+    error: &StatementError,
+    changes: Option<VisibleChanges>,
+) -> bool {
+    let class = error.error_class.as_str();
+    let first = words(&statement.code).next().unwrap_or_default();
+    // In a script or a procedure, a later step can fail with any error.
+    let has_steps = is(first, &["BEGIN", "EXECUTE", "CALL"]);
+    let is_unknown_procedure = is(first, &["CALL"]) && class == "FAILED_TO_LOAD_ROUTINE";
+    match changes {
+        Some(VisibleChanges::None | VisibleChanges::NoneSoFar) => true,
+        Some(VisibleChanges::InCommand) => {
+            let is_stream = statement
+                .forwarded
+                .as_ref()
+                .is_some_and(|it| it.starts_stream);
+            is_refusal(error) && (is_stream || !statement.has_plan_around_sql())
+        }
+        Some(VisibleChanges::Possible | VisibleChanges::InCommit) => is_unknown_procedure,
+        None if has_steps => {
+            // A script is parsed as a whole, but for the texts that it computes.
+            let code = statement.code.to_ascii_uppercase();
+            let computes_text = code.contains("IMMEDIATE") || code.contains("IDENTIFIER");
+            is_unknown_procedure || (class == "PARSE_SYNTAX_ERROR" && !computes_text)
+        }
+        None => {
+            // A plan around a query is analyzed before it runs. One around a command is not.
+            let runs_command = statement.has_plan_around_sql() && can_write(&statement.code);
+            !runs_command && is_of_analysis(error)
+        }
+    }
+}
+
+/// Whether a DDL command has refused its input. Spark's commands check it before they change anything.
+fn is_refusal(error: &StatementError) -> bool {
+    let class = error.error_class.as_str();
+    // Syntax or access, unsupported feature, invalid grant, number of columns, invalid value, schema not empty.
+    let states = ["42", "0A", "0L", "21", "22", "2B"];
+    // The old errors of the parser and the analyzer have no SQLSTATE. Hive's metastore errors are above 3000.
+    let old_classes = ["_LEGACY_ERROR_TEMP_0", "_LEGACY_ERROR_TEMP_1"];
+    // Class 42 also has errors such as `FAILED_RENAME_PATH`.
+    !class.contains("FAILED")
+        && (states.iter().any(|it| error.sql_state.starts_with(it))
+            || old_classes.iter().any(|it| class.starts_with(it)))
+}
+
+/// Whether the error can only come from the parser or the analyzer. This is stricter than [`is_refusal`], because a
+/// plain OVERWRITE deletes the old files before Spark has checked everything.
+fn is_of_analysis(error: &StatementError) -> bool {
+    const PREFIXES: [&str; 9] = [
+        "PARSE_",
+        "INVALID_SQL_SYNTAX",
+        "UNRESOLVED_",
+        "AMBIGUOUS_",
+        "INSERT_COLUMN_ARITY_MISMATCH",
+        "INCOMPATIBLE_DATA_FOR_TABLE",
+        "WRONG_NUM_ARGS",
+        "UNBOUND_SQL_PARAMETER",
+        "LIBRA_PERMISSION_DENIED",
+    ];
+    const CLASSES: [&str; 9] = [
+        "SCHEMA_NOT_FOUND",
+        "SCHEMA_ALREADY_EXISTS",
+        "SCHEMA_NOT_EMPTY",
+        "TABLE_OR_VIEW_NOT_FOUND",
+        "TABLE_OR_VIEW_ALREADY_EXISTS",
+        "VIEW_NOT_FOUND",
+        "ROUTINE_NOT_FOUND",
+        "ROUTINE_ALREADY_EXISTS",
+        "PATH_NOT_FOUND",
+    ];
+    let class = error.error_class.as_str();
+    // Errors of the analyzer point into the text. So do those of expressions, but they have class 22.
+    let points_into_text = error.sql_state.starts_with("42") && !error.query_context.is_empty();
+    points_into_text || CLASSES.contains(&class) || PREFIXES.iter().any(|it| class.starts_with(it))
 }
 
 /// Whether a `CREATE` statement makes its table visible only after all rows are written. `words` are the words after
@@ -229,6 +346,58 @@ mod tests {
             ("", Effect::Anything),
         ] {
             assert_eq!(Effect::of(sql), expected, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_failure_has_changed_nothing_only_with_evidence() {
+        use VisibleChanges::{InCommand, Possible};
+        let (missing, hive) = (
+            ("SCHEMA_NOT_FOUND", "42704"),
+            ("_LEGACY_ERROR_TEMP_3065", ""),
+        );
+        let (syntax, zero) = (("PARSE_SYNTAX_ERROR", "42601"), ("DIVIDE_BY_ZERO", "22012"));
+        let script = "BEGIN DROP TABLE t; DROP SCHEMA s; END";
+        let overwrite = "INSERT OVERWRITE t SELECT 1 / 0";
+        for (sql, (class, state), changes, expected) in [
+            (overwrite, zero, Some(VisibleChanges::None), true),
+            (overwrite, zero, None, false),
+            (
+                overwrite,
+                ("NOT_NULL_ASSERT_VIOLATION", "42000"),
+                None,
+                false,
+            ),
+            ("CREATE TABLE s.t (a INT)", missing, None, true),
+            ("DROP SCHEMA s", missing, Some(InCommand), true),
+            ("DROP SCHEMA s", hive, Some(InCommand), false),
+            (
+                "ALTER TABLE t RENAME TO u",
+                ("FAILED_RENAME_PATH", "42K04"),
+                Some(InCommand),
+                false,
+            ),
+            (script, missing, Some(Possible), false),
+            (script, missing, None, false),
+            (script, syntax, None, true),
+            (
+                "BEGIN DROP TABLE t; EXECUTE IMMEDIATE 'x'; END",
+                syntax,
+                None,
+                false,
+            ),
+        ] {
+            let statement = StatementRecord {
+                code: sql.to_owned(),
+                ..StatementRecord::default()
+            };
+            let error = StatementError {
+                error_class: class.to_owned(),
+                sql_state: state.to_owned(),
+                ..StatementError::default()
+            };
+            let found = has_failed_before_changes(&statement, &error, changes);
+            assert_eq!(found, expected, "{sql} {class} {changes:?}");
         }
     }
 

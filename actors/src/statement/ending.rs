@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use libra_proto::registry::{Finish, RejectionCode, SessionStateChange, StatementState, command};
+use libra_proto::registry::{
+    Finish, RejectionCode, SessionStateChange, StatementState, Written, command,
+};
 use libra_proto::sql::may_change_session;
 use libra_proto::types::ErrorClass;
 use tokio::time::{sleep, timeout};
@@ -16,6 +18,7 @@ use crate::lease::Owner;
 use crate::ports::{Proposed, ResultWriter, StoreError};
 use crate::spark::unknown_changes;
 
+use super::effect::end_of_failed;
 use super::machine::End;
 use super::runner::{CONTESTED_PAUSE, Outcome, Runner};
 use super::spans;
@@ -56,7 +59,10 @@ impl Runner {
         let (end, session_state) = match self.session_changes().await {
             Ok(changes) => (end, changes),
             Err(_) if end != End::Succeeded => (end, None),
-            Err(reason) => (End::Failed(unknown_changes(&reason)), None),
+            Err(reason) => (
+                End::Failed(unknown_changes(&reason), Written::Unknown),
+                None,
+            ),
         };
         let is_whole =
             end == End::Succeeded && writer.as_ref().is_some_and(|it| !it.stored().truncated);
@@ -65,6 +71,8 @@ impl Runner {
             let report = Box::pin(self.spark.reuse_report(&self.statement.operation_id));
             reuse = Some(Box::new(report.await));
         }
+        // A statement that has succeeded in Spark has written, even if its result is lost here.
+        let mut written = Written::Yes;
         let (state, result, error) = match (end, &mut writer) {
             (End::Succeeded, Some(writer)) => match writer.seal().await {
                 Ok(manifest) => (StatementState::Succeeded, Some(manifest), None),
@@ -90,8 +98,19 @@ impl Runner {
                 let error = ErrorClass::ResultLost.error("its result was never stored");
                 (StatementState::Failed, None, Some(error))
             }
-            (End::Cancelled, _) => (StatementState::Cancelled, None, None),
-            (End::Failed(error), _) => (StatementState::Failed, None, Some(error)),
+            (End::Cancelled, _) => {
+                written = Written::No;
+                (StatementState::Cancelled, None, None)
+            }
+            (End::Failed(error, known), _) => {
+                written = known;
+                (StatementState::Failed, None, Some(error))
+            }
+            (End::FailedInSpark(error), _) => {
+                let end = Box::pin(end_of_failed(&self.spark, &self.statement, error)).await;
+                written = end.0;
+                (StatementState::Failed, None, Some(end.1))
+            }
         };
         failpoint::hit("stored-not-committed");
         Span::current().record("state", state.label());
@@ -108,6 +127,7 @@ impl Runner {
             needs_cleanup,
             session_state,
             reuse,
+            written: written.into(),
         };
         self.commit(command::Kind::Finish(finish), sealed).await
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use libra_proto::registry::{NodeRecord, RejectionCode, StatementRecord};
+use libra_proto::registry::{NodeRecord, RejectionCode, StatementRecord, Written};
 use libra_proto::types::{ErrorClass, SessionId};
 use tokio::time::sleep;
 
@@ -31,7 +31,7 @@ impl Runner {
         if let Some(outcome) = self.move_session_away(&cause).await {
             return outcome;
         }
-        let end = End::Failed(ErrorClass::ResultLost.error(cause));
+        let end = End::Failed(ErrorClass::ResultLost.error(cause), Written::Unknown);
         self.finish(end, None, true).await
     }
 

@@ -4,7 +4,7 @@
 //! - `runner`: performs the machine's actions. `ending` performs the last ones.
 //! - `leaving`: passes a statement on if this node cannot store its result.
 //! - `reuse`: reports a query that the plug-in has skipped.
-//! - `effect`: determines what a stopped statement may have written.
+//! - `effect`: determines what a failed or stopped statement may have written.
 //! - `cleanup`: stops operations whose statement has ended without an answer from Spark.
 //! - `watcher`: watches operations that clients run themselves.
 //! - `spans`: tracing spans.
@@ -25,6 +25,6 @@ mod stop;
 mod watcher;
 
 pub(crate) use cleanup::{Cleaned, clean_up};
-pub use effect::end_of_cancelled;
+pub use effect::{end_of_cancelled, end_of_failed};
 pub(crate) use runner::{Outcome, Ports, Runner};
 pub(crate) use watcher::Watcher;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::parameters::with_parameters;
-use libra_proto::registry::{StatementRecord, StatementSource};
+use libra_proto::registry::{StatementRecord, StatementSource, Written};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, ErrorClass, JobId, NodeId, UserName};
 use tokio::sync::watch;
@@ -192,7 +192,7 @@ impl Runner {
                 self.drive(writer.as_mut(), at_once.then_some(sent)).await
             }
             Err(cause) => {
-                let end = End::Failed(ErrorClass::ResultLost.error(cause));
+                let end = End::Failed(ErrorClass::ResultLost.error(cause), Written::Unknown);
                 self.finish(end, None, true).await
             }
         })

@@ -63,7 +63,7 @@ impl Runner {
             if begun.elapsed() > CANCEL_ONLY_JOBS_TIME {
                 // A commit on an object store can take minutes.
                 let write = self.spark.stopped_write(&self.statement.operation_id).await;
-                if write.is_some_and(|it| it.is_ending) {
+                if matches!(write, Ok(Some(it)) if it.is_ending) {
                     waits_since = Instant::now();
                 }
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libra_proto::registry::{
     Finish, StatementError, StatementRecord, StatementState, StreamingQuery, UpdateOperation,
-    command,
+    Written, command,
 };
 use libra_proto::types::{Epoch, ErrorClass};
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use crate::ports::Proposed;
 use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState};
 
 use super::cleanup::{Cleaned, end_operation};
-use super::effect::end_of_cancelled;
+use super::effect::{end_of_cancelled, end_of_failed};
 use super::machine::Intents;
 use super::runner::{Outcome, Ports};
 
@@ -173,7 +173,7 @@ impl Watcher {
             && first.timed_out_at_ms == 0;
         self.spark.interrupt(operation, false).await?;
         let write = self.spark.stopped_write(operation).await;
-        if write.is_some_and(|it| it.is_ending) {
+        if matches!(write, Ok(Some(it)) if it.is_ending) {
             // To release the operation now would interrupt its commit.
             *since = Instant::now();
         }
@@ -255,6 +255,9 @@ impl Watcher {
             Some(OperationState::Unknown) if has_left && forwarded.reattachable => {
                 Some(never_ran())
             }
+            Some(OperationState::Cancelled) => {
+                Some(end_of_cancelled(&self.spark, &self.statement, None).await)
+            }
             state => state.and_then(end_of),
         };
         let before = std::mem::replace(&mut last.had_ended, end.is_some());
@@ -285,7 +288,15 @@ impl Watcher {
                 .spark
                 .may_have_tasks(&self.statement.operation_id)
                 .await;
+        let (written, error) = match error {
+            Some(error) => {
+                let (written, error) = end_of_failed(&self.spark, &self.statement, error).await;
+                (written, Some(error))
+            }
+            None => (Written::Unspecified, None),
+        };
         let finish = Finish {
+            written: written.into(),
             job: self.statement.job,
             epoch: self.epoch.0,
             state: state.into(),

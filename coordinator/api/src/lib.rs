@@ -53,7 +53,7 @@ pub use session::{
 };
 pub use setting::{ChangeSettingsRequest, Setting, SettingList};
 pub use size::{readable_bytes, readable_count, readable_duration};
-pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor};
+pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor, Written};
 pub use statement_list::StatementList;
 pub use time::Timestamp;
 pub use usage::{Usage, UsageList, UsageSum};

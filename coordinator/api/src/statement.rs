@@ -42,6 +42,11 @@ pub struct Statement {
     /// an earlier state.
     #[schema(value_type = String, example = "succeeded")]
     pub state: StatementState,
+    /// Whether the statement has changed tables, files or the catalog. `yes`: it ran to its end. `no`: it has changed
+    /// nothing, so it is safe to run it again. `unknown`: it may have, also in part. Missing until the statement has ended,
+    /// and for a statement that cannot write, such as a query or `SET`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub written: Option<Written>,
     /// What the statement waits for: while it is queued, or while it runs and needs a table that others write, or a core
     /// of Spark.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -118,6 +123,29 @@ pub struct Statement {
     /// The statement's result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<StatementResult>,
+}
+
+/// Whether a statement has changed data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Written {
+    /// It ran to its end.
+    Yes,
+    /// It has changed nothing.
+    No,
+    /// It may have changed data, also in part.
+    Unknown,
+}
+
+impl Written {
+    fn of(written: registry::Written) -> Option<Self> {
+        match written {
+            registry::Written::Unspecified => None,
+            registry::Written::Yes => Some(Self::Yes),
+            registry::Written::No => Some(Self::No),
+            registry::Written::Unknown => Some(Self::Unknown),
+        }
+    }
 }
 
 /// What a statement waits for.
@@ -233,6 +261,7 @@ impl Statement {
             pool: record.pool.clone(),
             user: record.user.clone(),
             state: record.state().into(),
+            written: Written::of(record.written()),
             waiting_for: None,
             spark_busy: None,
             reconnecting: None,
@@ -347,6 +376,7 @@ mod tests {
             cancel_requested_at_ms: 6_000,
             error: Some(registry::StatementError::default()),
             usage: Some(registry::Usage::default()),
+            written: registry::Written::No.into(),
             ..StatementRecord::default()
         };
         let names = |statement: &Statement| {
@@ -376,7 +406,7 @@ mod tests {
             names(&full),
             "cancelRequestedAt code completedAt description error executionTimeMs jobId kind operationId \
              ownerNodeId pool progress queueTimeMs reconnecting sessionId source sparkBusy sparkSessionId startedAt \
-             state submittedAt usage user"
+             state submittedAt usage user written"
         );
     }
 }

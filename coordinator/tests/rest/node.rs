@@ -292,6 +292,7 @@ impl TestNode {
             job,
             state,
             error: Some(error),
+            written: libra_proto::registry::Written::No.into(),
             ..Finish::default()
         })
         .await;

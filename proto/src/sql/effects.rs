@@ -13,6 +13,10 @@ const NOT_IN_SESSION: [&str; 22] = [
     "ALTER", "DROP", "COMMENT", "MSCK", "REFRESH", "LOAD", "GRANT", "REVOKE", "OPTIMIZE", "VACUUM",
     "RESTORE", "REASSIGN",
 ];
+/// First words of statements that change only the Spark session or Spark's caches.
+const ONLY_IN_SESSION: [&str; 9] = [
+    "USE", "SET", "RESET", "DECLARE", "ADD", "CACHE", "UNCACHE", "CLEAR", "REFRESH",
+];
 
 /// Whether the statement certainly changes nothing, so that it can run twice.
 pub fn only_reads(sql: &str) -> bool {
@@ -24,6 +28,18 @@ pub fn only_reads(sql: &str) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether the statement can change tables, files or the catalog. False for queries, and for statements that change
+/// only their session or Spark's caches.
+pub fn can_write(sql: &str) -> bool {
+    let mut words = words(sql);
+    let first = words.next().unwrap_or_default();
+    if is_one_of(first, &["CREATE", "DROP"]) {
+        let kind = words.find(|word| !is_one_of(word, &["OR", "REPLACE", "GLOBAL"]));
+        return !kind.is_some_and(|kind| is_one_of(kind, &["TEMP", "TEMPORARY"]));
+    }
+    !is_one_of(first, &ONLY_IN_SESSION) && !only_reads(sql)
 }
 
 /// Whether the statement is a query, and not a command such as SHOW or INSERT.
@@ -133,6 +149,25 @@ mod tests {
             assert!(may_change_session(sql), "{sql}");
         }
         assert!(!may_change_session("INSERT INTO t SELECT 1"));
+    }
+
+    #[test]
+    fn the_text_tells_whether_a_statement_can_write() {
+        for (sql, expected) in [
+            ("SELECT 1", false),
+            ("/* INSERT */ SET a=b", false),
+            ("USE sa", false),
+            ("CREATE OR REPLACE TEMP VIEW v AS SELECT 1", false),
+            ("DROP TEMPORARY FUNCTION f", false),
+            ("CREATE DATABASE temp", true),
+            ("DROP VIEW v", true),
+            ("WITH t AS (SELECT 1) INSERT INTO u SELECT * FROM t", true),
+            ("BEGIN SELECT 1; END", true),
+            ("EXECUTE IMMEDIATE 'SELECT 1'", true),
+            ("something new", true),
+        ] {
+            assert_eq!(can_write(sql), expected, "{sql}");
+        }
     }
 
     #[test]

@@ -7,7 +7,8 @@ mod script;
 
 pub(crate) use effects::words;
 pub use effects::{
-    is_one_of, is_query, may_add_to_session, may_change_session, may_name_table, only_reads,
+    can_write, is_one_of, is_query, may_add_to_session, may_change_session, may_name_table,
+    only_reads,
 };
 pub use script::{Script, split};
 

@@ -1,13 +1,14 @@
 //! Libra's own error classes. All other error classes of statements come from Spark.
 
-use crate::registry::{StatementError, StatementRecord, StatementState};
+use crate::registry::StatementError;
 
 /// Why Libra itself ended a statement, or could not open a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// The statement has not ended within `timeoutSeconds` after its acceptance.
     Timeout,
-    /// The statement was sent to Spark, but it is unknown whether it has run to its end.
+    /// The statement was sent to Spark, but it is unknown whether it has run to its end. Or it has failed in the
+    /// middle of its commit.
     OutcomeUnknown,
     /// The statement ran to its end in Spark, but its result is not available.
     ResultLost,
@@ -87,43 +88,7 @@ impl ErrorClass {
     }
 }
 
-impl StatementRecord {
-    /// Whether the statement has ended in a way that proves that it had no effect. Does not hold for SQL scripts.
-    ///
-    /// `apply` uses this, so a change needs a new feature level.
-    pub fn has_written_nothing(&self) -> bool {
-        match self.state() {
-            StatementState::Cancelled => true,
-            StatementState::Failed => {
-                self.started_at_ms == 0
-                    || self
-                        .error
-                        .as_ref()
-                        .is_some_and(StatementError::precedes_effects)
-            }
-            _ => false,
-        }
-    }
-}
-
 impl StatementError {
-    fn precedes_effects(&self) -> bool {
-        use ErrorClass::{Interrupted, LimitExceeded, SessionReset, Timeout};
-        // A stop that may have come too late is `OutcomeUnknown`.
-        let was_stopped = matches!(
-            ErrorClass::of_name(&self.error_class),
-            Some(Timeout | Interrupted | LimitExceeded | SessionReset)
-        );
-        // Class 42 also has errors of commits, such as a failed rename. Only those of the analysis point into the text.
-        let is_of_analysis = self.sql_state.starts_with("42") && !self.query_context.is_empty();
-        was_stopped
-            || is_of_analysis
-            || matches!(
-                self.error_class.as_str(),
-                "PARSE_SYNTAX_ERROR" | "LIBRA_PERMISSION_DENIED"
-            )
-    }
-
     /// The message in the form of Spark's messages: `[CLASS] text SQLSTATE: 42000`.
     pub fn full_message(&self) -> String {
         let mut message = self.message.clone();

@@ -21,6 +21,7 @@ mod totals;
 mod transitions;
 mod upload;
 mod users;
+mod written;
 
 pub use address::{Address, InvalidAddress, comparable_address, is_host_name};
 pub use change::Change;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, BatchState, CleanupRecord, Incarnation, Rejection, RejectionCode, Restored,
     ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset, SessionState,
-    Settings, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
+    Settings, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord, Written,
 };
 use libra_proto::types::{
     BatchId, DEFAULT_GROUP, ErrorClass, JobId, USERS_LEVEL, parked_endpoint, sorted_names,
@@ -306,6 +306,7 @@ fn end_of(
          may have run since"
     );
     statement.set_state(StatementState::Failed);
+    statement.set_written(statement.written_if_it_can(Written::Unknown));
     statement.error = Some(ErrorClass::OutcomeUnknown.error(message));
     statement.completed_at_ms = now;
     statement.ended_on_node = owner;

@@ -41,6 +41,7 @@ pub struct Yarn {
     hdfs_web: u16,
     hdfs: u16,
     servers: Vec<GroupProcess>,
+    has_yarn: bool,
     spark_home: String,
     folder: TempDir,
 }
@@ -51,7 +52,27 @@ impl Yarn {
     /// # Errors
     /// If a variable is not set, or the servers are not ready in time.
     pub async fn start() -> Result<Self> {
+        Self::start_servers(true).await
+    }
+
+    /// Starts only HDFS. Its superuser is `hdfs`, so that permissions hold for the processes of a test.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_only_hdfs() -> Result<Self> {
+        Self::start_servers(false).await
+    }
+
+    /// The URLs of HDFS, and of the name node's web server.
+    #[must_use]
+    pub fn hdfs_urls(&self) -> [String; 2] {
+        [("hdfs", self.hdfs), ("http", self.hdfs_web)]
+            .map(|(scheme, port)| format!("{scheme}://127.0.0.1:{port}"))
+    }
+
+    async fn start_servers(has_yarn: bool) -> Result<Self> {
         let mut yarn = Self {
+            has_yarn,
             web: free_port()?,
             hdfs_web: free_port()?,
             hdfs: free_port()?,
@@ -62,7 +83,10 @@ impl Yarn {
         yarn.write_settings()?;
         let formatted = yarn.command(NAME_NODE)?.arg("-format").output()?;
         ensure!(formatted.status.success(), "no HDFS: {formatted:?}");
-        for class in SERVERS {
+        for class in SERVERS
+            .into_iter()
+            .filter(|it| has_yarn || it.contains(".hdfs."))
+        {
             let log = yarn.folder.path().join(format!("{class}.log"));
             yarn.servers
                 .push(GroupProcess::start(class, yarn.command(class)?, &log)?);
@@ -140,17 +164,21 @@ impl Yarn {
         command
             .current_dir(self.folder.path())
             .env("JAVA_HOME", java_home()?);
+        if !self.has_yarn {
+            command.env("HADOOP_USER_NAME", "hdfs");
+        }
         Ok(command)
     }
 
     async fn has_nodes(&self) -> Result<bool> {
-        let yarn = get(self.web, "ws/v1/cluster/metrics").await?;
+        let has_yarn_node = !self.has_yarn
+            || get(self.web, "ws/v1/cluster/metrics").await?["clusterMetrics"]["activeNodes"] == 1;
         let hdfs = get(
             self.hdfs_web,
             "jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState",
         )
         .await?;
-        Ok(yarn["clusterMetrics"]["activeNodes"] == 1 && hdfs["beans"][0]["NumLiveDataNodes"] == 1)
+        Ok(has_yarn_node && hdfs["beans"][0]["NumLiveDataNodes"] == 1)
     }
 
     /// The final status of each application, in the order of their ids: `UNDEFINED` until it has ended, and then

@@ -10,6 +10,7 @@ mod balancer;
 pub mod batches;
 mod cancel;
 mod cluster;
+mod commits;
 mod compare;
 mod connect;
 mod kill;
@@ -43,6 +44,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<batches::Batches>("batches"),
     entry::<cancel::Cancel>("cancel"),
     entry::<cluster::Cluster>("cluster"),
+    entry::<commits::Commits>("commits"),
     entry::<compare::Compare>("compare"),
     entry::<connect::Connect>("connect"),
     entry::<kill::Kill>("kill"),

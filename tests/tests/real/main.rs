@@ -4,6 +4,7 @@ mod applications;
 mod batches;
 mod browser;
 mod catalog;
+mod commits;
 mod compare;
 mod connect;
 mod exactly_once;

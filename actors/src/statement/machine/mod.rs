@@ -10,7 +10,7 @@
 mod repeats;
 mod terms;
 
-use libra_proto::registry::StatementError;
+use libra_proto::registry::{StatementError, Written};
 use libra_proto::types::ErrorClass;
 
 use crate::spark::MAX_OPERATION_START_TIME;
@@ -184,7 +184,7 @@ impl Machine {
         let first_send = std::mem::take(&mut self.first_send);
         self.after_java_error = false;
         match failure {
-            Failure::Statement(error) => finish(End::Failed(error)),
+            Failure::Statement(error) => finish(End::FailedInSpark(error)),
             Failure::Canceled(stopped) => self.canceled(stopped),
             Failure::NotFound => self.not_found(now),
             Failure::Abandoned => finish(self.end_of_forgotten()),
@@ -205,11 +205,14 @@ impl Machine {
                 self.requested_end()
                     .filter(|_| self.only_reads)
                     .unwrap_or_else(|| {
-                        lost("Spark no longer has the part of the result that is missing here")
+                        lost(
+                            "Spark no longer has the part of the result that is missing here",
+                            Written::Unknown,
+                        )
                     }),
             ),
             Failure::NotStored(cause) => Action::Leave { cause },
-            Failure::Damaged(cause) => stop_in_spark(lost(&cause)),
+            Failure::Damaged(cause) => stop_in_spark(lost(&cause, Written::Unknown)),
             Failure::Refused => {
                 if first_send {
                     self.sent = false;
@@ -217,7 +220,7 @@ impl Machine {
                 self.refused(now)
             }
             Failure::Rejected(cause) if first_send => {
-                let rejected = || End::Failed(ErrorClass::SparkUnreachable.error(cause));
+                let rejected = || unreachable(&cause);
                 finish(self.requested_end().unwrap_or_else(rejected))
             }
             Failure::Rejected(cause) | Failure::Unexplained(cause) => {
@@ -250,7 +253,7 @@ impl Machine {
         if !is_harmless {
             return unknown(CAUSE);
         }
-        let failed = || End::Failed(ErrorClass::SparkUnreachable.error(CAUSE));
+        let failed = || unreachable(CAUSE);
         self.requested_end().unwrap_or_else(failed)
     }
 
@@ -258,9 +261,10 @@ impl Machine {
         finish(match stopped {
             Stopped::BeforeAnyEffect => self.requested_end().unwrap_or_else(interrupted),
             Stopped::Unclear => unknown(MAY_HAVE_WRITTEN),
-            Stopped::AfterItsEnd => {
-                lost("the statement ran to its end, but was stopped before all its rows were sent")
-            }
+            Stopped::AfterItsEnd => lost(
+                "the statement ran to its end, but was stopped before all its rows were sent",
+                Written::Yes,
+            ),
         })
     }
 
@@ -304,9 +308,9 @@ impl Machine {
         if self.sent {
             self.give_up("Spark could not be reached")
         } else {
-            finish(End::Failed(ErrorClass::SparkUnreachable.error(
+            finish(unreachable(
                 "Spark could not be reached; the statement was never sent",
-            )))
+            ))
         }
     }
 
@@ -342,9 +346,11 @@ impl Machine {
             KnownStatus::Running | KnownStatus::Ending => self.wait(false),
             KnownStatus::Succeeded => finish(lost(
                 "the statement ran to its end, but Spark no longer has its result",
+                Written::Yes,
             )),
-            KnownStatus::Failed => finish(lost(
-                "the statement failed in Spark, which no longer has its error",
+            KnownStatus::Failed => finish(End::FailedInSpark(
+                ErrorClass::ResultLost
+                    .error("the statement failed in Spark, which no longer has its error"),
             )),
             KnownStatus::Cancelled(stopped) => self.canceled(stopped),
             KnownStatus::Unknown => match self.requested_end_of_missing(now) {
@@ -423,12 +429,19 @@ fn interrupted() -> End {
     End::Failed(
         ErrorClass::Interrupted
             .error("Spark cancelled the statement, but nobody requested that in Libra"),
+        Written::No,
     )
+}
+
+/// The end of a statement that Spark has not run.
+fn unreachable(why: &str) -> End {
+    End::Failed(ErrorClass::SparkUnreachable.error(why), Written::No)
 }
 
 fn unknown(why: &str) -> End {
     End::Failed(
         ErrorClass::OutcomeUnknown.error(format!("{why}: the statement may or may not have run")),
+        Written::Unknown,
     )
 }
 
@@ -438,7 +451,7 @@ fn forgotten() -> End {
 
 /// The end of a statement that has failed with a Java error. Uses Spark's own error class for internal errors.
 fn java_error() -> End {
-    End::Failed(StatementError {
+    End::FailedInSpark(StatementError {
         error_class: "INTERNAL_ERROR".to_owned(),
         sql_state: "XX000".to_owned(),
         message:
@@ -449,8 +462,8 @@ fn java_error() -> End {
     })
 }
 
-fn lost(why: &str) -> End {
-    End::Failed(ErrorClass::ResultLost.error(why))
+fn lost(why: &str, written: Written) -> End {
+    End::Failed(ErrorClass::ResultLost.error(why), written)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! PURE: no runtime, no clock, no network.
 
-use libra_proto::registry::StatementError;
+use libra_proto::registry::{StatementError, Written};
 
 /// Time limits of the statement machine. The defaults rely on Spark's guarantee to keep an operation for at least 5
 /// minutes while no client is attached.
@@ -187,7 +187,10 @@ pub enum End {
     Succeeded,
     /// Stopped by a cancellation or a limit. The registry knows which, and gives the statement its final state.
     Cancelled,
-    Failed(StatementError),
+    /// Spark has ended the operation with this error. The plug-in or the error tells what it has written.
+    FailedInSpark(StatementError),
+    /// Libra has ended the statement.
+    Failed(StatementError, Written),
 }
 
 /// What the runner must do next.

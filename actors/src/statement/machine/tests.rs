@@ -36,7 +36,7 @@ fn machine(recovery: RecoveryState) -> Machine {
 fn class_of(action: &Action) -> &str {
     match action {
         Action::Finish {
-            end: End::Failed(error),
+            end: End::Failed(error, _) | End::FailedInSpark(error),
             ..
         } => &error.error_class,
         _ => "",
@@ -515,7 +515,7 @@ fn refused_credentials_end_a_new_statement_at_once() {
     let rejected = Failure::Rejected("no such token".into());
     let action = machine.on(Event::Failed(rejected), at(1));
     let error = ErrorClass::SparkUnreachable.error("no such token");
-    assert_eq!(action, finish(End::Failed(error)));
+    assert_eq!(action, finish(End::FailedInSpark(error)));
 }
 
 /// How long, in ms, a running statement is retried if each attempt ends with `failure` after this number of

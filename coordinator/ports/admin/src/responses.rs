@@ -121,6 +121,7 @@ pub(super) fn statement(service: &Service, snapshot: &StatementSnapshot) -> Stat
         waiting_for: snapshot.waiting_for.clone(),
         source: record.source().label().to_owned(),
         spark_busy: snapshot.is_spark_busy,
+        written: record.written().label().to_owned(),
     }
 }
 

@@ -339,8 +339,11 @@ impl Connect {
             }
             Method::AnalyzePlan => self.analyze(call, message).await,
             Method::Config => self.configure(&call, &message).await,
-            Method::AddArtifacts | Method::ArtifactStatus | Method::FetchErrorDetails => {
-                self.forward(&call, &message).await
+            Method::AddArtifacts | Method::ArtifactStatus => self.forward(&call, &message).await,
+            Method::FetchErrorDetails => {
+                let response = self.forward(&call, &message).await?;
+                let details = self.operations.error_details();
+                Ok(details.complete(&message, response).await?)
             }
             Method::GetStatus => {
                 self.check_status_request(&call, &message)?;

@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
 use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
 use libra_front::{Failure, POOL, parse_header, statement_tags};
-use libra_proto::registry::{StatementError, StatementRecord, StatementState};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
 use libra_proto::types::{ErrorClass, JobId, PoolName, cannot_set, job_property_set_by};
@@ -467,7 +467,13 @@ impl Connect {
         let error = result_lost();
         let told = status::of_spark(&error);
         self.service
-            .end_operation(job, StatementState::Failed, Some(error), false, None)
+            .end_operation(
+                job,
+                StatementState::Failed,
+                Some((Written::No, error)),
+                false,
+                None,
+            )
             .await;
         told
     }
@@ -553,7 +559,10 @@ fn is_ended_by_libra(record: &StatementRecord) -> bool {
         .as_ref()
         .map(|error| error.error_class.as_str());
     let is_reset = class == Some(ErrorClass::SessionReset.name());
-    record.started_at_ms == 0 || (has_failed && (record.exceeded_limit.is_some() || is_reset))
+    // Spark's own error would not say that the statement may have written.
+    let may_have_written = record.written() == Written::Unknown;
+    record.started_at_ms == 0
+        || (has_failed && (record.exceeded_limit.is_some() || is_reset || may_have_written))
 }
 
 /// The error of a query whose Spark server was lost, and whose client does not get the result of a second run.
@@ -580,7 +589,7 @@ async fn give_up(
     };
     if now.waits_again && now.has_run_again {
         // Nobody has cancelled it: the client has stopped waiting for the lost server.
-        let (job, error) = (JobId(now.job), Some(result_lost()));
+        let (job, error) = (JobId(now.job), Some((Written::No, result_lost())));
         return service
             .end_operation(job, StatementState::Failed, error, false, None)
             .await;

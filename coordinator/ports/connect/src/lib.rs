@@ -13,6 +13,7 @@
 //! while the registry lists its statement as running.
 
 mod call;
+mod error_details;
 mod execute;
 mod frames;
 mod moved;

@@ -10,15 +10,16 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use libra_actors::ports::ProgressReporter as _;
 use libra_actors::spark::{OperationState, SparkError, unknown_changes};
-use libra_actors::statement::end_of_cancelled;
-use libra_proto::registry::{StatementError, StatementRecord, StatementState};
-use libra_proto::types::{JobId, SessionId};
+use libra_actors::statement::{end_of_cancelled, end_of_failed};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
+use libra_proto::types::{ErrorClass, JobId, SessionId};
 use libra_service::Service;
 use libra_storage::live::LiveStatuses;
 use parking_lot::Mutex;
 use tokio::time::{interval, sleep};
 use tonic::Status;
 
+use super::error_details::ErrorDetails;
 use super::queries::Queries;
 use super::status;
 use super::upstreams::Upstream;
@@ -43,6 +44,7 @@ struct Inner {
     live: LiveStatuses,
     connected: Mutex<HashMap<JobId, ConnectedOperation>>,
     queries: Queries,
+    error_details: ErrorDetails,
     /// Number of [`SentBeforeCommit`] permits in use.
     sent_before_commit: AtomicUsize,
     /// For each operation, the last release request that was not forwarded to Spark yet.
@@ -86,6 +88,7 @@ impl Operations {
             live,
             connected: Mutex::default(),
             queries: Queries::default(),
+            error_details: ErrorDetails::default(),
             sent_before_commit: AtomicUsize::new(0),
             releases: Mutex::default(),
         }))
@@ -241,6 +244,28 @@ impl Operations {
         });
     }
 
+    /// The error that the client of a write gets. `status` is Spark's, and `failure` is absent after a cancellation.
+    fn error_for_client(
+        &self,
+        status: &Status,
+        failure: Option<&(Written, StatementError)>,
+    ) -> Status {
+        let written = failure.map_or(Written::No, |(written, _)| *written);
+        match failure {
+            Some((_, error)) if error.error_class == ErrorClass::OutcomeUnknown.name() => {
+                status::with_written(&status::of_spark(error), written)
+            }
+            _ => {
+                self.0.error_details.remember(status, written);
+                status::with_written(status, written)
+            }
+        }
+    }
+
+    pub(super) fn error_details(&self) -> &ErrorDetails {
+        &self.0.error_details
+    }
+
     /// Removes an operation, unless its client has reattached. Returns whether it was removed.
     fn forget(&self, job: JobId, generation: u64) -> bool {
         let mut all = self.0.connected.lock();
@@ -313,8 +338,15 @@ impl OperationStream {
     /// has ended. For these versions, the client must not get the last response before the commit.
     ///
     /// Spark does not know why an operation was cancelled. If the operation has exceeded a limit, the client gets the
-    /// limit's error instead of Spark's error.
-    fn end(&mut self, state: StatementState, error: Option<StatementError>) -> Option<HoldBack> {
+    /// limit's error instead of Spark's error. The error of a statement that can write says what it has written.
+    fn end(
+        &mut self,
+        state: StatementState,
+        failure: Option<(Box<Status>, StatementError)>,
+    ) -> Option<HoldBack> {
+        let (status, error) = failure.unzip();
+        let status = status.filter(|_| self.record.can_write());
+        let (tells_written, operations) = (status.is_some(), self.operations.clone());
         self.has_ended = true;
         let Inner { service, live, .. } = &*self.operations.0;
         live.clear(self.job());
@@ -341,16 +373,23 @@ impl OperationStream {
                 Err(_) if has_no_changes || state != StatementState::Succeeded => None,
                 Err(lost) => {
                     let error = unknown_changes(&lost.to_string());
-                    let (state, told) = (StatementState::Failed, status::of_spark(&error));
+                    let written = record.written_if_it_can(Written::Unknown);
+                    let status = status::with_written(&status::of_spark(&error), written);
                     service
-                        .end_operation(job, state, Some(error), false, None)
+                        .end_operation(
+                            job,
+                            StatementState::Failed,
+                            Some((written, error)),
+                            false,
+                            None,
+                        )
                         .await;
-                    return Some(Box::new(told));
+                    return Some(Box::new(status));
                 }
             };
             if state == StatementState::Succeeded {
                 service
-                    .end_operation(job, state, error, false, changes)
+                    .end_operation(job, state, None, false, changes)
                     .await;
                 return None;
             }
@@ -360,13 +399,28 @@ impl OperationStream {
             } else {
                 (state, error)
             };
+            let failure = match error {
+                Some(error) => Some(end_of_failed(&spark, &record, error).await),
+                None => None,
+            };
+            let status = status.map(|it| operations.error_for_client(&it, failure.as_ref()));
             let keeps_slot = spark.may_have_tasks(&record.operation_id).await;
             service
-                .end_operation(job, state, error, keeps_slot, changes)
+                .end_operation(job, state, failure, keeps_slot, changes)
                 .await;
-            None
+            if state == StatementState::Cancelled
+                && tells_written
+                && let Some(error) = service.limit_error(job).await
+            {
+                return Some(Box::new(status::with_written(
+                    &status::of_spark(&error),
+                    Written::No,
+                )));
+            }
+            status.map(Box::new)
         });
-        let waits_for_commit = !self.upstream.supports_operation_status || may_change_session;
+        let waits_for_commit =
+            !self.upstream.supports_operation_status || may_change_session || tells_written;
         (is_cancelled || waits_for_commit).then(|| {
             let wait = async move {
                 if waits_for_commit && let Ok(Some(error)) = committed.await {
@@ -416,7 +470,7 @@ impl Listener for OperationStream {
             StreamEvent::Complete | StreamEvent::Ended => self.end(StatementState::Succeeded, None),
             StreamEvent::Failed(status) => {
                 let (state, error) = end_of(&status)?;
-                self.end(state, error)
+                self.end(state, error.map(|error| (status, error)))
             }
         }
     }

@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 
-use libra_proto::registry::{StatementError, StatementRecord, StatementState};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::types::ErrorClass;
+use prost::Message as _;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -60,7 +61,7 @@ pub(super) fn no_uuid(session_id: &str) -> Status {
 
 /// The error of an operation that has ended, and that the session's Spark server does not know.
 pub(super) fn ended(record: &StatementRecord) -> Status {
-    match &record.error {
+    let status = match &record.error {
         // If the client heard "cancelled", its user would run a successful write again.
         None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
             "the operation has succeeded, but its responses are on a Spark server that the session has left",
@@ -76,7 +77,23 @@ pub(super) fn ended(record: &StatementRecord) -> Status {
             message: "[OPERATION_CANCELED] Operation has been canceled. SQLSTATE: HY008".to_owned(),
             ..StatementError::default()
         }),
-    }
+    };
+    with_written(&status, record.written())
+}
+
+/// The same error, with a last line that says what its statement has written.
+pub(super) fn with_written(status: &Status, written: Written) -> Status {
+    let message = written.appended_to(status.message());
+    // The details repeat the message, and Python's client refuses them if the two differ.
+    let details = match tonic_types::Status::decode(status.details()) {
+        Ok(mut details) if !status.details().is_empty() => {
+            details.message.clone_from(&message);
+            details.encode_to_vec()
+        }
+        _ => Vec::new(),
+    };
+    let metadata = status.metadata().clone();
+    Status::with_details_and_metadata(status.code(), message, details.into(), metadata)
 }
 
 fn invalid_handle(handle: &str, class: &str, what: &str) -> Status {

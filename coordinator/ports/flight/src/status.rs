@@ -11,7 +11,8 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
     let error = record.error.clone().unwrap_or_default();
     let (class, state) = (error.error_class.as_str(), error.sql_state.as_str());
     if record.state() == StatementState::Cancelled {
-        return Status::cancelled(format!("job-{} was cancelled", record.job));
+        let message = format!("job-{} was cancelled", record.job);
+        return Status::cancelled(record.written().appended_to(&message));
     }
     let code = match state.get(..2) {
         _ if class == "LIBRA_TIMEOUT" => Code::DeadlineExceeded,
@@ -28,7 +29,8 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
     let metadata = metadata.map(|(name, value)| (name.to_owned(), value));
     let mut details = ErrorDetails::new();
     details.set_error_info(class, "org.apache.spark", HashMap::from(metadata));
-    Status::with_error_details(code, error.full_message(), details)
+    let message = record.written().appended_to(&error.full_message());
+    Status::with_error_details(code, message, details)
 }
 
 /// Whether the error is a mistake in the statement's text, and not a failure while the statement ran.

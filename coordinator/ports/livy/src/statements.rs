@@ -345,5 +345,5 @@ fn error_of(statement: &StatementSnapshot) -> Output {
         Some(error) => format!("[{}] {}", error.error_class, error.message),
         None => "The statement was cancelled".to_owned(),
     };
-    Output::error(statement, message)
+    Output::error(statement, statement.record.written().appended_to(&message))
 }

@@ -144,11 +144,14 @@ impl Failure {
         match self {
             Self::Statement(record) if record.state() == StatementState::Cancelled => (
                 "HY008".to_owned(),
-                format!("{} was cancelled", JobId(record.job)),
+                record
+                    .written()
+                    .appended_to(&format!("{} was cancelled", JobId(record.job))),
             ),
             Self::Statement(record) => {
                 let error = record.error.clone().unwrap_or_default();
-                (error.sql_state.clone(), error.full_message())
+                let message = record.written().appended_to(&error.full_message());
+                (error.sql_state, message)
             }
             Self::Refused(error) => {
                 let state = match error.code {

@@ -151,6 +151,7 @@ impl Service {
             let why = error.map(|error| format!(": {}", error.error_class));
             let why = why.unwrap_or_default();
             let message = format!("statement `{job}` is {}{why}", state.label());
+            let message = found.record.written().appended_to(&message);
             return Err(ServiceError::new(ErrorCode::StatementFailed, message));
         }
         let reader = match found.stored_result() {

@@ -10,7 +10,7 @@ use libra_proto::registry::{
     Finish, Forwarded, Incarnation, LivySession, Mode, NoteSessionState, RejectionCode,
     ResetSession, SessionRecord, SessionState, SessionStateChange, SessionStateRecord,
     StatementError, StatementRecord, StatementSource, StatementState, StreamingQuery, Submit,
-    ThriftSession, TouchSession, UpdateOperation, applied, command,
+    ThriftSession, TouchSession, UpdateOperation, Written, applied, command,
 };
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_raft::registry::Registry;
@@ -577,16 +577,18 @@ impl Service {
         self.view(|registry| registry.session_state(id).cloned())
     }
 
-    /// Commits how an operation has ended. Has no effect if the registry already knows the end. `keeps_slot`: whether
-    /// Spark may still run tasks of the operation. `session_state`: what the operation has changed in its session.
+    /// Commits how an operation has ended. Has no effect if the registry already knows the end. `failure`: its error, and
+    /// what it has written. `keeps_slot`: whether Spark may still run tasks of the operation. `session_state`: what the
+    /// operation has changed in its session.
     pub async fn end_operation(
         &self,
         job: JobId,
         state: StatementState,
-        error: Option<StatementError>,
+        failure: Option<(Written, StatementError)>,
         keeps_slot: bool,
         session_state: Option<SessionStateChange>,
     ) {
+        let (written, error) = failure.unzip();
         let epoch_of = |registry: &Registry| {
             let id = registry.statement(job)?.session_id.parse().ok()?;
             registry.session(&id).map(|session| session.epoch)
@@ -597,6 +599,7 @@ impl Service {
                 epoch,
                 state: state.into(),
                 error: error.clone(),
+                written: written.unwrap_or_default().into(),
                 needs_cleanup: keeps_slot,
                 session_state: session_state.clone(),
                 ..Finish::default()

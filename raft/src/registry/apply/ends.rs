@@ -3,7 +3,7 @@
 use libra_proto::events::{self, StatementAccepted, StatementEnded, StatementStarted, event};
 use libra_proto::registry::{
     CleanupDone, Finish, Rejection, RejectionCode, ResultManifest, Retire, StatementError,
-    StatementRecord, StatementState,
+    StatementRecord, StatementState, Written,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 
@@ -19,11 +19,20 @@ pub(super) struct End {
     state: StatementState,
     result: Option<ResultManifest>,
     error: Option<StatementError>,
+    written: Written,
 }
 
 impl End {
+    /// The end of a statement that Spark has not got, or has stopped in time. If Spark may have run the statement, the
+    /// error must be `LIBRA_OUTCOME_UNKNOWN`.
     pub(super) fn failed(error: StatementError) -> Self {
+        let is_unknown = error.error_class == ErrorClass::OutcomeUnknown.name();
         Self {
+            written: if is_unknown {
+                Written::Unknown
+            } else {
+                Written::No
+            },
             state: StatementState::Failed,
             result: None,
             error: Some(error),
@@ -35,6 +44,7 @@ impl End {
             state: StatementState::Succeeded,
             result,
             error: None,
+            written: Written::Yes,
         }
     }
 
@@ -43,6 +53,7 @@ impl End {
             state: StatementState::Cancelled,
             result: None,
             error: None,
+            written: Written::No,
         }
     }
 }
@@ -101,8 +112,10 @@ impl Step<'_> {
         }
         let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
+        let written = written_of(statement, &end);
         self.registry.update_statement(job, |statement| {
             statement.set_state(end.state);
+            statement.set_written(written);
             statement.result = end.result.map(with_own_buffer);
             statement.error = end.error;
             statement.completed_at_ms = now;
@@ -252,6 +265,10 @@ fn end_of(statement: &StatementRecord, command: &Finish) -> Result<End, Rejectio
             let error = command.error.clone().ok_or_else(|| malformed("error"))?;
             Ok(End {
                 result: command.result.clone(),
+                written: match command.written() {
+                    Written::Unspecified => Written::Unknown,
+                    reported => reported,
+                },
                 ..End::failed(error)
             })
         }
@@ -272,6 +289,20 @@ fn end_of(statement: &StatementRecord, command: &Finish) -> Result<End, Rejectio
             Err(malformed("state"))
         }
     }
+}
+
+/// What an active statement has written if it ends in this way.
+fn written_of(statement: &StatementRecord, end: &End) -> Written {
+    let forwarded = statement.forwarded.as_ref();
+    let is_stream = forwarded.is_some_and(|it| it.starts_stream);
+    let has_streamed = forwarded.is_some_and(|it| it.streaming_query.is_some())
+        || (is_stream && statement.cancel_requested_at_ms != 0);
+    statement.written_if_it_can(match end.written {
+        _ if statement.state() == StatementState::Queued => Written::No,
+        // A streaming query commits again and again until it is stopped.
+        Written::No if has_streamed => Written::Unknown,
+        written => written,
+    })
 }
 
 /// Whether the statement has already ended in this way. The nodes that have the result are not compared, because they

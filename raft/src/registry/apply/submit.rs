@@ -2,7 +2,7 @@
 
 use libra_proto::registry::{
     CreateSession, Rejection, RejectionCode, SessionRecord, SessionState, StatementError,
-    StatementRecord, StatementSource, StatementState, Submit, Submitted, applied,
+    StatementRecord, StatementSource, StatementState, Submit, Submitted, Written, applied,
 };
 use libra_proto::types::JobId;
 
@@ -334,7 +334,7 @@ impl Step<'_> {
     ) -> StatementRecord {
         let starts = state == StatementState::Running;
         let incarnation = session.incarnation.as_ref();
-        StatementRecord {
+        let mut record = StatementRecord {
             job: job.0,
             session_id: command.session_id.clone(),
             user: command.user.clone(),
@@ -381,6 +381,10 @@ impl Step<'_> {
             waits_for_earlier: state == StatementState::Queued && self.waits_for_earlier(command),
             reuse: self.new_reuse(command),
             ..StatementRecord::default()
+        };
+        if state.has_ended() {
+            record.set_written(record.written_if_it_can(Written::No));
         }
+        record
     }
 }

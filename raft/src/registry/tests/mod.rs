@@ -47,3 +47,4 @@ mod tokens;
 mod usage;
 mod users;
 mod waiting;
+mod written;

@@ -153,28 +153,21 @@ fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
         let submit = Submit {
             idempotency_key: "k".to_owned(),
             source: StatementSource::Mcp.into(),
+            code: "INSERT INTO t VALUES (1)".to_owned(),
             ..submit_to("a", "default", operation)
         };
         bench.submitted(Kind::Submit(submit)).statement.unwrap().job
     };
-    let fails = |class, sql_state: &str, contexts| {
-        let error = StatementError {
-            sql_state: sql_state.to_owned(),
-            query_context: vec![QueryContext::default(); contexts],
-            ..error(class)
-        };
+    let fails = |written: Written| {
         Kind::Finish(Finish {
-            error: Some(error),
+            written: written.into(),
             ..finish(1, 1, StatementState::Failed)
         })
     };
     for (end, holds) in [
         (ends(1, StatementState::Succeeded), true),
-        (fails("LIBRA_OUTCOME_UNKNOWN", "08007", 0), true),
-        (fails("FAILED_RENAME_PATH", "42K04", 0), true),
-        (fails("DIVIDE_BY_ZERO", "22012", 1), true),
-        (fails("TABLE_OR_VIEW_NOT_FOUND", "42P01", 1), false),
-        (fails("LIBRA_PERMISSION_DENIED", "42501", 0), false),
+        (fails(Written::Unknown), true),
+        (fails(Written::No), false),
         (ends(1, StatementState::Cancelled), false),
     ] {
         for is_retired in [false, true] {

@@ -24,6 +24,7 @@ KNOWN = re.findall(r"^\d+\. \*\*(.+?)\.\*\*", DOCUMENT.read_text(), re.MULTILINE
 assert 0 < len(KNOWN) <= MAX_KNOWN_DIFFERENCES, f"{DOCUMENT} has {len(KNOWN)} entries"
 # The outcome of a step that reads Parquet or ORC as text. The bytes of such files differ from run to run.
 BINARY_AS_TEXT = ["a binary file, read as text"]
+IN_COMMIT = "in the commit: "
 # The client of PySpark 4.1 has hung here once. The checks stop their sessions themselves.
 SparkSession.__del__ = lambda session: None
 
@@ -39,12 +40,21 @@ class Step:
         object.__setattr__(self, "code", self.code.replace('("ice.{schema}', '(f"ice.{schema}'))
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclasses.dataclass(frozen=True, eq=False)
 class Failure:
     """The outcome of a step that has raised an error. Two failures are equal if their error conditions are."""
 
     condition: str
     message: str = dataclasses.field(compare=False)
+
+    def __eq__(self, other):
+        if not isinstance(other, Failure):
+            return False
+        # An error without a condition is compared by its Python class, which Libra's error does not keep.
+        return self.condition == other.condition or IN_COMMIT in self.message + other.message
+
+    def __hash__(self):
+        return 0
 
 
 @dataclasses.dataclass
@@ -192,6 +202,8 @@ class Schema:
             value = eval(code, names)
         except PySparkException as error:
             message = self.neutral(str(error).partition("\n\nJVM stacktrace")[0])
+            # After a failure in a commit, Libra's error quotes Spark's.
+            message = message.replace("[LIBRA_OUTCOME_UNKNOWN] the write has failed after its commit had begun: ", IN_COMMIT)
             named = re.search(r"\[([A-Z][A-Z_0-9.]+)\]", message)
             condition = named[1] if named else type(error).__name__
             # In a folder with two formats, the error depends on which file Spark opens first.

@@ -80,7 +80,7 @@ def repeats():
     for name in ("query", "execute"):
         expect(tool("admin", name, sql=count), "n bigint\n2")
     assert "not run again" not in expect(tool("bob", "execute", **insert), "has written nothing")
-    fails = "INSERT INTO once SELECT int(1 DIV id) FROM range(1)"
+    fails = "BEGIN INSERT INTO once VALUES (1); INSERT INTO once SELECT int(1 DIV id) FROM range(1); END"
     expect(tool("admin", "execute", sql=fails), "may have changed data")
     expect(tool("admin", "execute", sql=fails), "not run again", "DIVIDE_BY_ZERO")
     expect(tool("admin", "execute", sql="DROP TABLE once"), "succeeded")

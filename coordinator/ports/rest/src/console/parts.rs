@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 pub(super) use libra_api::readable_duration as duration;
 use libra_api::{Timestamp, readable_bytes};
 use libra_proto::admin::WaitReason;
-use libra_proto::registry::{StatementError, StatementRecord, StatementState};
+use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::secrets;
 use libra_service::clock::now_ms;
 use libra_service::{StatementSnapshot, client_of_statement, without_dbt_comment};
@@ -187,6 +187,7 @@ fn row(statement: &StatementSnapshot) -> Markup {
                 }
                 @if !text.is_empty() { a href={ "/statements/" (job) } { code { (text) } } }
                 @if let Some(error) = &record.error { (error_line(error)) }
+                @if record.written() == Written::Unknown { span.error { "It may have changed data." } }
                 @if let Some(why) = waiting(statement) { span.muted { "Waits: " (why) } }
                 @if statement.is_reconnecting() && !statement.has_ended() { span.error { (SPARK_LOST) } }
                 @if statement.is_spark_busy { span.muted { (SPARK_BUSY) } }

@@ -88,6 +88,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         }
         (sender(record))
         (progress(&statement, others, sees_all))
+        @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
         (missing_of(&visit, record).await)
         @if view.reused.is_some() {
@@ -201,6 +202,12 @@ fn progress(statement: &StatementSnapshot, others: Option<String>, sees_all: boo
             }
         }
     }
+}
+
+/// Says what a statement that has not succeeded has written.
+fn written_after_failure(record: &StatementRecord) -> Option<&'static str> {
+    let has_succeeded = record.state() == StatementState::Succeeded;
+    record.written().sentence().filter(|_| !has_succeeded)
 }
 
 fn failure(error: &StatementError) -> Markup {

@@ -13,6 +13,7 @@ import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.calls.PushedPoolsAndRights;
 import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
@@ -150,6 +151,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
+        VisibleChanges.onRequest(message);
         if (RightsCheck.failCallIfDenied(call, message, caller)) {
           isRefused = true;
           return;

@@ -6,18 +6,17 @@ import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.FilterFileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.JobContext;
 import org.apache.hadoop.mapreduce.OutputCommitter;
 import org.apache.hadoop.mapreduce.TaskAttemptContext;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
-import org.apache.hadoop.mapreduce.task.JobContextImpl;
-import org.apache.hadoop.util.Progressable;
 import org.apache.spark.internal.io.FileCommitProtocol;
 import org.apache.spark.internal.io.FileCommitProtocol.TaskCommitMessage;
 import org.apache.spark.sql.SaveMode;
@@ -25,6 +24,7 @@ import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.locks.LockStorage;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Committers;
@@ -34,6 +34,7 @@ import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.tables.TableVersions;
+import org.libra.spark.tables.UndoableFiles;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;
@@ -49,7 +50,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * JobFolder} of its own.
  *
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
- * table stays unchanged if the query fails.
+ * table stays unchanged if the query fails. A commit that fails is undone, see {@link
+ * UndoableFiles}.
  *
  * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
  * in plain Spark, except that the table's folder is locked during the commit.
@@ -82,6 +84,12 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    * of a commit.
    */
   private transient ClusterLock lock;
+
+  /** The job's committer, if it is Hadoop's or Parquet's. */
+  private transient FileOutputCommitter fileCommitter;
+
+  /** The file system of the table during the commit. Null at other times. */
+  private transient UndoableFiles commitFiles;
 
   private transient boolean isCommitted;
 
@@ -158,15 +166,29 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
             : super.setupCommitter(context);
     // An s3a committer deletes the table's whole _temporary folder. With such a committer, put the
     // job's temporary folder in Spark's staging folder instead.
+    fileCommitter = committer instanceof FileOutputCommitter it ? it : null;
     Path path =
-        committer instanceof FileOutputCommitter it
-            ? it.getJobAttemptPath(context)
+        fileCommitter != null
+            ? fileCommitter.getJobAttemptPath(context)
             : FileOutputCommitter.getJobAttemptPath(context, stagingDir());
     folder = orThrow(() -> new JobFolder(path, conf));
     // Create the job's folder here, because create() retries. Hadoop's committer does not retry,
     // and would fail if another job removed _temporary at that moment.
     orThrow(folder::create);
     return committer;
+  }
+
+  /** Spark does not abort a job whose setup fails, for example at a quota. */
+  @Override
+  public void setupJob(JobContext job) {
+    try {
+      super.setupJob(job);
+    } catch (Exception error) {
+      if (folder != null) {
+        removeFolders(job);
+      }
+      throw error;
+    }
   }
 
   /** Deletes a path that an OVERWRITE replaces, without waiting for the commit. */
@@ -193,21 +215,20 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         folder == null || TableSettings.usesCloudCommitters()
             ? null
             : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
-    try (ClusterLock taken =
-        ClusterLock.take(
-            Folders.nameInRegistry(files(job).makeQualified(new Path(table))),
-            isExclusive,
-            lockFolder,
-            conf)) {
-      lock = taken;
+    String name = orThrow(() -> Folders.nameInRegistry(files(job).makeQualified(new Path(table))));
+    try {
+      lock = ClusterLock.take(name, isExclusive, lockFolder, conf);
+    } catch (IOException error) {
+      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+    }
+    try {
       if (folder == null) {
-        publish(job, tasks, () -> super.commitJob(job, tasks));
+        publish(job, tasks, undo -> super.commitJob(job, tasks));
         return;
       }
       orThrow(() -> commitUnderLock(job, tasks, mode));
-    } catch (IOException error) {
-      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     } finally {
+      lock.close();
       lock = null;
     }
     LockedCommand command = LockedCommand.current();
@@ -239,44 +260,68 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       // existed when the job began.
       replaced.add(PassSaveModeToCommit.replacedFolder(root, job.getConfiguration()));
     }
-    publish(
-        job,
-        tasks,
-        () -> {
-          replaced.forEach(path -> orThrow(() -> clear(path, job)));
-          // Create the partition folders first, because concurrent appends could race to create the
-          // same one. Overwrites and cloud committers skip this, because they hold an exclusive
-          // lock.
-          if (!hasCloudCommitter
-              && !replacesPartitions
-              && replaced.isEmpty()
-              && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
-            orThrow(folder::createPartitionFolders);
-          }
-          super.commitJob(new CheckedJob(job), tasks);
-          isCommitted = true;
-        });
+    publish(job, tasks, undo -> orThrow(() -> commitOrUndo(job, tasks, undo)));
   }
 
-  /** Runs the step that changes the table, unless a lock is lost or the statement is cancelled. */
-  private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Runnable step) {
+  /** Moves the files. After a failure that has left the table as it was, runs {@code onUndone}. */
+  private void commitOrUndo(JobContext job, Seq<TaskCommitMessage> tasks, Runnable onUndone)
+      throws IOException {
+    FileSystem fs = files(job);
+    Path root = fs.makeQualified(new Path(table));
+    Path oldFiles = new Path(root, JobFolder.TEMPORARY_FOLDER + "/replaced-" + jobId);
+    List<Path> jobFolders = List.of(folder.path(), fs.makeQualified(stagingDir()));
+    UndoableFiles files = new UndoableFiles(fs, root, jobFolders, oldFiles, this::beforeStep);
+    commitFiles = files;
+    // An s3a committer, and a partition on another file system, bypass `files`.
+    boolean canUndo = true;
+    try {
+      for (Path path : replaced) {
+        FileSystem other = path.getFileSystem(job.getConfiguration());
+        boolean isSame = other.getUri().equals(fs.getUri());
+        canUndo &= isSame;
+        beforeStep();
+        JobFolder.deleteCommittedFiles(isSame ? files : other, path, new Path(table));
+      }
+      // Create the partition folders first, because concurrent appends could race to create the
+      // same one. Overwrites and cloud committers skip this, because they hold an exclusive lock.
+      if (!hasCloudCommitter
+          && !replacesPartitions
+          && replaced.isEmpty()
+          && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
+        folder.createPartitionFolders(files);
+      }
+      if (fileCommitter == null) {
+        canUndo = false;
+      } else {
+        PrivateMembers.setOutputPath(fileCommitter, inCommit(fileCommitter.getOutputPath()));
+      }
+      super.commitJob(job, tasks);
+      files.finish();
+      isCommitted = true;
+    } catch (Exception error) {
+      // Hive's writer commits into a hidden folder, and moves the files itself afterwards.
+      if ((canUndo && files.undo()) || table.contains("/.hive-staging_hive_")) {
+        onUndone.run();
+      } else if (files.replacedFiles() != null) {
+        throw new IOException(
+            "the replaced files stay for 7 days in " + files.replacedFiles() + ": " + error, error);
+      }
+      throw error;
+    } finally {
+      commitFiles = null;
+    }
+  }
+
+  /**
+   * Runs the step that changes the table, unless a lock is lost or the statement is cancelled. The
+   * step gets the action that it must run if it has changed nothing after all.
+   */
+  private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Consumer<Runnable> step) {
     beginPublishing();
     TableVersions.runAndBumpVersions(
         changedFolders(tasks),
         job.getConfiguration(),
-        () -> {
-          CancellableWrite.beginCommit();
-          step.run();
-        });
-  }
-
-  /**
-   * Empties and removes a folder that an OVERWRITE replaces. The folder stays if it holds the
-   * unfinished files of a job.
-   */
-  private void clear(Path folder, JobContext job) throws IOException {
-    FileSystem fs = new CheckedFiles(folder.getFileSystem(job.getConfiguration()));
-    JobFolder.deleteCommittedFiles(fs, folder, new Path(table));
+        () -> step.accept(CancellableWrite.beginCommit()));
   }
 
   /**
@@ -346,56 +391,21 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
   }
 
-  /**
-   * A job context that checks the locks before each file is moved. It relies on Hadoop's committer,
-   * which reports progress before each move.
-   */
-  private final class CheckedJob extends JobContextImpl implements Progressable {
-    CheckedJob(JobContext job) {
-      super(job.getConfiguration(), job.getJobID());
-    }
-
-    @Override
-    public void progress() {
-      beforeStep();
-    }
-  }
-
-  /** A file system that checks the locks before it deletes or moves anything. */
-  private final class CheckedFiles extends FilterFileSystem {
-    CheckedFiles(FileSystem fs) {
-      super(fs);
-    }
-
-    @Override
-    public boolean delete(Path path, boolean recursive) throws IOException {
-      beforeStep();
-      return super.delete(path, recursive);
-    }
-
-    @Override
-    public boolean rename(Path from, Path to) throws IOException {
-      beforeStep();
-      return super.rename(from, to);
-    }
-  }
-
-  /**
-   * Returns Spark's staging folder for dynamic partition overwrites. During the commit, each delete
-   * or rename through the returned path first checks that the locks are still held.
-   */
-  @Override
+  /** Returns an equal path whose file system is {@link #commitFiles} during the commit. */
   @SuppressWarnings("serial")
-  public Path stagingDir() {
-    if (lock == null) {
-      return super.stagingDir();
-    }
-    return new Path(super.stagingDir().toUri()) {
+  private Path inCommit(Path path) {
+    return new Path(path.toUri()) {
       @Override
       public FileSystem getFileSystem(Configuration conf) throws IOException {
-        return new CheckedFiles(super.getFileSystem(conf));
+        return commitFiles != null ? commitFiles : super.getFileSystem(conf);
       }
     };
+  }
+
+  /** Returns Spark's staging folder. Spark replaces partitions through its file system. */
+  @Override
+  public Path stagingDir() {
+    return commitFiles == null ? super.stagingDir() : inCommit(super.stagingDir());
   }
 
   @Override
@@ -430,9 +440,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
       if (!replacesPartitions && !hasCloudCommitter) {
         folder.deleteOwnAndAbandonedFolders();
-      } else if (LockStorage.current().hasFiles()) {
-        // A dynamic partition overwrite keeps only lock files in the table's _temporary folder. The
-        // job needs no lock any more, so remove the folder if it is empty.
+      } else if (LockStorage.current().hasFiles() || Folders.hasAtomicRename(files(job))) {
+        // A dynamic partition overwrite keeps only lock files and replaced files in the table's
+        // _temporary folder. The job needs neither any more, so remove the folder if it is empty.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));
       }
     } catch (IOException error) {
@@ -457,14 +467,14 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Runs a file operation, and rethrows its IOException unchecked. The Spark methods that this
-   * class overrides cannot throw checked exceptions.
+   * Runs a file operation, and rethrows its IOException as it is, as Spark's Scala code does. The
+   * Spark methods that this class overrides declare no checked exceptions.
    */
   private static <T> T orThrow(FileQuestion<T> question) {
     try {
       return question.ask();
     } catch (IOException error) {
-      throw new UncheckedIOException(error);
+      throw Errors.throwUnchecked(error);
     }
   }
 }

@@ -31,6 +31,7 @@ import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
 import org.libra.spark.tables.PassSaveModeToCommit;
+import org.libra.spark.tables.RecordVisibleChanges;
 import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
@@ -189,6 +190,9 @@ final class LibraExtensions {
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
     // locks are taken, so those rules see the command only under its locks.
     extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new RecordVisibleChanges((SparkSession) session));
+    extensions.injectHintResolutionRule(session -> new RecordVisibleChanges.BeforeAnalysis());
     extensions.injectPlanNormalizationRule(
         session -> new PassSaveModeToCommit((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new IgnoreCommitProtocolSetting());

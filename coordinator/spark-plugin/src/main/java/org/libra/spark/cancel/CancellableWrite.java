@@ -30,8 +30,8 @@ public final class CancellableWrite {
      */
     COMMITS_AFTER_JOBS,
     /**
-     * The write is running, but the plug-in cannot see its commit. The coordinator decides from the
-     * statement's text how to treat a cancellation.
+     * The write is running, but the plug-in cannot see its commit. A cancellation interrupts its
+     * thread.
      */
     COMMIT_NOT_TRACKED,
     /** The write may already have changed the table, even if one of its jobs fails. */
@@ -62,18 +62,12 @@ public final class CancellableWrite {
 
   /** Registers the current thread's operation as a single write. */
   public static CancellableWrite register() {
-    return ALL.computeIfAbsent(currentKey(), id -> new CancellableWrite());
+    return ALL.computeIfAbsent(VisibleChanges.currentKey(), id -> new CancellableWrite());
   }
 
   /** Returns the write of this thread's operation; null if the operation is not a single write. */
   public static CancellableWrite current() {
-    return ALL.get(currentKey());
-  }
-
-  private static String currentKey() {
-    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
-        + "/"
-        + DriverContext.clientOperationId();
+    return ALL.get(VisibleChanges.currentKey());
   }
 
   /**
@@ -90,15 +84,17 @@ public final class CancellableWrite {
    * Call this just before a write becomes visible. It throws if the statement was cancelled.
    *
    * @return an action that makes the write cancellable again. Run it only if the commit attempt has
-   *     certainly changed nothing
+   *     certainly changed nothing, or was undone
    */
   public static Runnable beginCommit() {
     CancellableWrite write = current();
     if (write == null) {
-      return () -> {};
+      return VisibleChanges.beginCommit();
     }
     Phase before = write.enter(Phase.COMMITTING);
+    Runnable undo = VisibleChanges.beginCommit();
     return () -> {
+      undo.run();
       synchronized (write) {
         write.phase = before;
       }
@@ -114,6 +110,7 @@ public final class CancellableWrite {
     if (write != null) {
       write.enter(Phase.MAY_HAVE_CHANGED_DATA);
     }
+    VisibleChanges.beginChange();
   }
 
   /**
@@ -187,26 +184,18 @@ public final class CancellableWrite {
   }
 
   /**
-   * Marks a write as cancelled, and returns how far it had progressed. Returns null if the
-   * operation is not a single write, or if its commit is not tracked.
+   * Returns how far an operation had progressed when it failed or was interrupted; null if the
+   * operation is unknown. The operation cannot begin its first commit afterwards.
    */
   public static CancelledWriteStatus markCancelledAndGetStatus(String sessionAndOperation) {
     CancellableWrite write = ALL.get(sessionAndOperation);
-    if (write == null) {
-      return null;
-    }
-    synchronized (write) {
-      // The interrupt may have bypassed cancelOperation. Mark the write here too, so that it cannot
-      // commit after this method has answered "before-commit".
+    if (write != null) {
+      // The interrupt may have bypassed cancelOperation.
       write.markCancelled();
-      return switch (write.phase) {
-        case PLANNING, CHECKS_CANCEL_BEFORE_COMMIT ->
-            new CancelledWriteStatus("before-commit", write.isEnding());
-        case COMMITS_AFTER_JOBS -> new CancelledWriteStatus("commits-after-jobs", write.isEnding());
-        case MAY_HAVE_CHANGED_DATA, COMMITTING ->
-            new CancelledWriteStatus("may-have-committed", write.isEnding());
-        case COMMIT_NOT_TRACKED -> null;
-      };
     }
+    String changes = VisibleChanges.sealAndDescribe(sessionAndOperation);
+    return changes == null
+        ? null
+        : new CancelledWriteStatus(changes, write != null && write.isEnding());
   }
 }

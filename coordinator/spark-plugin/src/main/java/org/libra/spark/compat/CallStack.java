@@ -58,6 +58,11 @@ public final class CallStack {
         && !has(type -> NESTING_CLASSES.matcher(type).find(), (type, method) -> true);
   }
 
+  /** Returns whether the current thread runs a statement of a SQL script. */
+  public static boolean isInScript() {
+    return has(type -> type.startsWith(SPARK_SQL + "scripting."), (type, method) -> true);
+  }
+
   /** Returns whether the current thread is planning a statement for EXPLAIN. */
   public static boolean isInExplain() {
     return EXPLAIN.isOnStack();

@@ -5,6 +5,8 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
@@ -55,6 +57,21 @@ public final class PrivateMembers {
       return List.copyOf(tables.asMap().keySet());
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Spark has another SessionCatalog", error);
+    }
+  }
+
+  /**
+   * Replaces a committer's output folder by an equal path. Hadoop then commits through the file
+   * system that this path returns.
+   */
+  public static void setOutputPath(FileOutputCommitter committer, Path folder) {
+    try {
+      Field path = FileOutputCommitter.class.getDeclaredField("outputPath");
+      path.setAccessible(true);
+      path.set(committer, folder);
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException(
+          "this version of Hadoop has another FileOutputCommitter", error);
     }
   }
 

@@ -55,6 +55,14 @@ public final class SparkClasses {
    */
   public static final String HIVE_INSERT_DIRECTORY_COMMAND = "InsertIntoHiveDirCommand";
 
+  /** Commands that change nothing before the commit of their files. */
+  public static final Set<String> FILE_WRITE_COMMANDS =
+      Set.of(
+          "InsertIntoDataSourceDirCommand",
+          "InsertIntoHadoopFsRelationCommand",
+          HIVE_INSERT_COMMAND,
+          HIVE_INSERT_DIRECTORY_COMMAND);
+
   /** Nodes and expressions that run user code. */
   public static final Set<String> USER_CODE_NODES =
       Set.of(

@@ -2,13 +2,17 @@ package org.libra.spark.formats;
 
 import java.util.List;
 import java.util.Locale;
+import java.util.Set;
 import org.apache.spark.SparkException;
+import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTableWithFilters;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
@@ -31,9 +35,19 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class IcebergCommits extends SparkStrategy {
   private static final String WRITE_FIELD = "write";
 
+  /** The errors with which Iceberg says that a commit has certainly not happened. */
+  private static final Set<String> REFUSALS =
+      Set.of(
+          "org.apache.iceberg.exceptions.CommitFailedException",
+          "org.apache.iceberg.exceptions.ValidationException");
+
   @Override
   public Seq<SparkPlan> apply(LogicalPlan plan) {
     List<SparkPlan> plans = List.of();
+    if (plan instanceof DeleteFromTableWithFilters || plan instanceof TruncateTable) {
+      // The optimizer has replaced a DELETE by one of whole files, whose commit has no hook.
+      VisibleChanges.beginChange();
+    }
     if (plan instanceof V2WriteCommand command
         && command.table() instanceof DataSourceV2Relation relation) {
       int field = plan.productElementNames().indexOf(WRITE_FIELD);
@@ -62,8 +76,15 @@ public final class IcebergCommits extends SparkStrategy {
               case "toBatch" -> withLock(original.run(), name);
               case "commit" -> {
                 try (ClusterLock lock = ClusterLock.take(name, true, null, null)) {
-                  CancellableWrite.beginCommit();
-                  yield original.run();
+                  Runnable undo = CancellableWrite.beginCommit();
+                  try {
+                    yield original.run();
+                  } catch (RuntimeException error) {
+                    if (REFUSALS.contains(error.getClass().getName())) {
+                      undo.run();
+                    }
+                    throw error;
+                  }
                 } catch (SparkException cancelled) {
                   // A proxy would wrap this checked exception, and hide its error class.
                   throw Errors.asUnchecked(cancelled);

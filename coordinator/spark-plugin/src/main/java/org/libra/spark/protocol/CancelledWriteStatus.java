@@ -1,10 +1,11 @@
 package org.libra.spark.protocol;
 
 /**
- * How far a write had progressed when its cancellation was requested.
+ * How far an operation had progressed when it failed, or when its cancellation was requested.
  *
- * @param phase {@code before-commit}, {@code commits-after-jobs} or {@code may-have-committed}
+ * @param changes {@code none}, {@code none-so-far}, {@code in-command}, {@code possible} or {@code
+ *     in-commit}
  * @param isEnding whether the plug-in is holding back thread interrupts, because the write will end
  *     by itself
  */
-public record CancelledWriteStatus(String phase, boolean isEnding) {}
+public record CancelledWriteStatus(String changes, boolean isEnding) {}

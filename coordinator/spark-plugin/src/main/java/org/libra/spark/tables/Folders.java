@@ -9,6 +9,7 @@ import java.nio.file.Files;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -19,6 +20,8 @@ public final class Folders {
   private static final int MAX_ATTEMPTS = 10;
   private static final Map<String, String> SAME_SCHEMES =
       Map.of("s3", "s3a", "s3n", "s3a", "abfs", "abfss", "wasb", "wasbs");
+  private static final Set<String> WITH_ATOMIC_RENAME =
+      Set.of("file", "hdfs", "swebhdfs", "viewfs", "webhdfs");
 
   private Folders() {}
 
@@ -58,14 +61,40 @@ public final class Folders {
     }
   }
 
+  /** Returns whether the file system has real folders, and renames them in one cheap step. */
+  public static boolean hasAtomicRename(FileSystem fs) {
+    return WITH_ATOMIC_RENAME.contains(fs.getUri().getScheme());
+  }
+
+  /** Creates a folder and its parents. Retries, like {@link #createEmptyFile}. */
+  static void create(FileSystem fs, Path folder) throws IOException {
+    retry(() -> fs.mkdirs(folder));
+  }
+
   /**
    * Creates an empty file and its parent folder. Retries on failure, because another writer may
    * delete the folder while it is empty.
    */
   static void createEmptyFile(FileSystem fs, Path file) throws IOException {
+    retry(
+        () -> {
+          // HDFS gives the parents of a new file the mode of their own parent, and ignores the
+          // umask. The partitions that a job creates below them would inherit that mode.
+          if (hasAtomicRename(fs)) {
+            fs.mkdirs(file.getParent());
+          }
+          fs.create(file, true).close();
+        });
+  }
+
+  private interface Attempt {
+    void run() throws IOException;
+  }
+
+  private static void retry(Attempt action) throws IOException {
     for (int attempt = 1; ; attempt++) {
       try {
-        fs.create(file, true).close();
+        action.run();
         return;
       } catch (IOException error) {
         if (attempt == MAX_ATTEMPTS) {

@@ -66,6 +66,10 @@ public final class JobFolder {
     return jobId.hashCode() & Integer.MAX_VALUE;
   }
 
+  public Path path() {
+    return fs.makeQualified(path);
+  }
+
   public void create() throws IOException {
     Folders.createEmptyFile(fs, mark);
   }
@@ -89,12 +93,14 @@ public final class JobFolder {
    * Creates the table's partition folders before the commit moves files into them. Otherwise two
    * jobs could both rename a folder to the same new partition, and one folder would end up nested
    * in the other.
+   *
+   * @param target the file system that creates the folders
    */
-  public void createPartitionFolders() throws IOException {
+  public void createPartitionFolders(FileSystem target) throws IOException {
     Path table = path.getParent().getParent();
     for (FileStatus task : fs.listStatus(path)) {
       boolean isCommitted = task.isDirectory() && !task.getPath().getName().startsWith("_");
-      if (isCommitted && !copyFolders(task.getPath(), table)) {
+      if (isCommitted && !copyFolders(task.getPath(), table, target)) {
         return;
       }
     }
@@ -104,14 +110,14 @@ public final class JobFolder {
    * Recreates the folder tree of {@code from} under {@code to}, without files. Returns false if
    * {@code from} directly contains a file, which means that it has no partition folders.
    */
-  private boolean copyFolders(Path from, Path to) throws IOException {
+  private boolean copyFolders(Path from, Path to, FileSystem target) throws IOException {
     for (FileStatus entry : fs.listStatus(from)) {
       if (!entry.isDirectory()) {
         return false;
       }
       Path folder = Folders.child(to, entry.getPath().getName());
-      fs.mkdirs(folder);
-      copyFolders(entry.getPath(), folder);
+      target.mkdirs(folder);
+      copyFolders(entry.getPath(), folder, target);
     }
     return true;
   }

@@ -24,6 +24,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
@@ -37,7 +38,9 @@ import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -86,6 +89,9 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** The metadata of the statement's target tables, as it was when the statement was planned. */
   private final List<CatalogTable> assumed = new ArrayList<>();
 
+  /** The table that Hive's writer changes; null for other statements. */
+  private CatalogTable writtenByHive;
+
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
 
   /**
@@ -108,6 +114,10 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   void publishesAtOnce() {
     publishesAtOnce = true;
+  }
+
+  void writesWithHive(CatalogTable table) {
+    writtenByHive = table;
   }
 
   void changes(TableIdentifier table) {
@@ -220,6 +230,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   @Override
   public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
     String key = UUID.randomUUID().toString();
+    boolean hasBegun = false;
     try {
       Configuration conf = session.sessionState().newHadoopConf();
       for (String table : needed.keySet()) {
@@ -229,10 +240,16 @@ public final class LockedCommand implements ExternalCommandRunner {
       }
       RUNNING.put(key, this);
       session.sparkContext().setLocalProperty(PROPERTY, key);
+      if (!needed.isEmpty()) {
+        checkTablesStillMatchPlan();
+      }
+      hasBegun = true;
       run(conf);
       return new String[0];
     } catch (IOException error) {
-      throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
+      throw hasBegun
+          ? Errors.throwUnchecked(error)
+          : new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     } finally {
       session.sparkContext().setLocalProperty(PROPERTY, null);
       RUNNING.remove(key);
@@ -244,9 +261,6 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   private void run(Configuration conf) throws IOException {
-    if (!needed.isEmpty()) {
-      checkTablesStillMatchPlan();
-    }
     Map<TableIdentifier, Path> folders = folders();
     Set<Path> changed = new HashSet<>(folders.values());
     for (Path folder : changedFolders) {
@@ -260,7 +274,36 @@ public final class LockedCommand implements ExternalCommandRunner {
       runAfterStatement(
           () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
     }
-    TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
+    FolderSnapshot before = snapshotForHive(conf);
+    Runnable undo = VisibleChanges.undoOfNextCommit();
+    try {
+      TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
+    } catch (Exception error) {
+      if (before != null && before.isUnchanged()) {
+        undo.run();
+      }
+      throw error;
+    }
+  }
+
+  /**
+   * Returns the files of the table if the statement is one INSERT with Hive's writer, and all its
+   * changes would show there. Else null.
+   */
+  private FolderSnapshot snapshotForHive(Configuration conf) throws IOException {
+    if (writtenByHive == null || AddTableLocks.commands(plan).size() > 1) {
+      return null;
+    }
+    Path folder = new Path(writtenByHive.location());
+    FolderSnapshot snapshot = FolderSnapshot.of(folder.getFileSystem(conf), folder);
+    try {
+      return snapshot != null
+              && TableVersions.hasAllFilesIn(folder, writtenByHive.identifier(), session)
+          ? snapshot
+          : null;
+    } catch (AnalysisException error) {
+      throw Errors.throwUnchecked(error);
+    }
   }
 
   /**

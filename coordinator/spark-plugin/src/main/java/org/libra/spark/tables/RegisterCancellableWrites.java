@@ -76,7 +76,7 @@ public final class RegisterCancellableWrites {
         || (plan.children().size() == 1 && isWrite(plan.children().head()));
   }
 
-  private static Phase phaseOf(LogicalPlan command) {
+  static Phase phaseOf(LogicalPlan command) {
     if (command instanceof InsertIntoHadoopFsRelationCommand) {
       return TableSettings.usesLibraCommitProtocol()
           ? Phase.CHECKS_CANCEL_BEFORE_COMMIT

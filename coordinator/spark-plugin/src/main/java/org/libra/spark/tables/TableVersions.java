@@ -3,7 +3,6 @@ package org.libra.spark.tables;
 import com.google.common.cache.Cache;
 import com.google.common.cache.CacheBuilder;
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
@@ -135,7 +134,7 @@ public final class TableVersions {
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
 
-  private static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
+  static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
       throws AnalysisException {
     SessionCatalog catalog = session.sessionState().catalog();
     // Read the partitions from the catalog, because the table may have been replaced since the plan
@@ -172,7 +171,7 @@ public final class TableVersions {
       noted.begin();
       change.run();
     } catch (IOException error) {
-      throw new UncheckedIOException(error);
+      throw Errors.throwUnchecked(error);
     } finally {
       if (announced != null) {
         announced.release();

@@ -1,0 +1,204 @@
+package org.libra.spark.cancel;
+
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Consumer;
+import org.apache.spark.connect.proto.Command;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.DriverContext;
+
+/**
+ * Records whether an operation has changed tables, files or the catalog. After a failure, the
+ * coordinator asks for this record, and tells the client whether it may retry.
+ *
+ * <p><b>Invariant:</b> each change is recorded before it begins. Work that the plug-in cannot
+ * follow counts as a change.
+ */
+public final class VisibleChanges {
+  /** All operations, keyed by {@code SESSION/OPERATION}. */
+  private static final Map<String, VisibleChanges> ALL = BoundedMaps.withMaxSize(100_000);
+
+  private boolean isInCommit;
+  private boolean mayHaveChanged;
+  private boolean isInUnseenCommand;
+  private boolean isScript;
+
+  /** Whether the next change is a call to the catalog. The plug-in cannot refuse such a call. */
+  private boolean willCallCatalog;
+
+  /** The number of changes of the catalog that have begun, and have not succeeded. */
+  private int openCatalogCalls;
+
+  /** The tables that the operation has created and not dropped again. Null if there was none. */
+  private Set<String> createdTables;
+
+  /** Whether the coordinator has heard that nothing was changed. Then that must stay true. */
+  private boolean isSealed;
+
+  private VisibleChanges() {}
+
+  /** Starts the record of an operation. Ignores all other requests. */
+  public static void onRequest(Object message) {
+    if (!(message instanceof ExecutePlanRequest request)) {
+      return;
+    }
+    VisibleChanges changes = new VisibleChanges();
+    // A compressed plan counts as a relation or as an ordinary write: only these grow so large.
+    if (request.getPlan().hasCommand()) {
+      Command.CommandTypeCase type = request.getPlan().getCommand().getCommandTypeCase();
+      switch (type) {
+        case SQL_COMMAND,
+            WRITE_OPERATION,
+            WRITE_OPERATION_V2,
+            MERGE_INTO_TABLE_COMMAND,
+            CREATE_DATAFRAME_VIEW,
+            CHECKPOINT_COMMAND,
+            REGISTER_FUNCTION,
+            REGISTER_TABLE_FUNCTION,
+            REGISTER_DATA_SOURCE -> {}
+        case WRITE_STREAM_OPERATION_START -> changes.isInUnseenCommand = true;
+        default -> changes.mayHaveChanged = true;
+      }
+    }
+    ALL.putIfAbsent(request.getSessionId() + "/" + request.getOperationId(), changes);
+  }
+
+  /** Returns the key of this thread's operation. */
+  static String currentKey() {
+    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
+        + "/"
+        + DriverContext.clientOperationId();
+  }
+
+  private static void update(Consumer<VisibleChanges> change) {
+    VisibleChanges changes = ALL.get(currentKey());
+    if (changes != null) {
+      synchronized (changes) {
+        change.accept(changes);
+      }
+    }
+  }
+
+  /** Like {@link #update}, but throws if the operation must not change anything any more. */
+  private static void begin(Consumer<VisibleChanges> change) {
+    update(
+        it -> {
+          if (it.isSealed) {
+            throw LockWaits.failAsCancelled();
+          }
+          change.accept(it);
+        });
+  }
+
+  /** Records that more statements can follow the present one, and can fail with any error. */
+  public static void noteScript() {
+    update(it -> it.isScript = true);
+  }
+
+  /** Call this before work that may change anything, at any time. */
+  public static void beginChange() {
+    begin(it -> it.mayHaveChanged = true);
+  }
+
+  /** Call this before a DDL command, which checks its input and then makes unseen changes. */
+  public static void beginUnseenCommand() {
+    begin(
+        it -> {
+          it.mayHaveChanged |= it.isInUnseenCommand;
+          it.isInUnseenCommand = true;
+        });
+  }
+
+  /** Call this before a command whose first change is reported by an event of the catalog. */
+  public static void beginCatalogCommand() {
+    begin(it -> it.willCallCatalog = true);
+  }
+
+  /** Call this before a write that changes nothing before {@link #beginCommit}. */
+  public static void beginGuardedWrite() {
+    begin(it -> it.willCallCatalog = it.isScript && it.willCallCatalog);
+  }
+
+  /**
+   * Call this just before a write becomes visible.
+   *
+   * @return an action to run if the commit has certainly changed nothing, or was undone
+   */
+  static Runnable beginCommit() {
+    Runnable undo = undoOfNextCommit();
+    begin(it -> it.isInCommit = true);
+    return undo;
+  }
+
+  /** Returns an action that takes back all commits that begin from now on. */
+  public static Runnable undoOfNextCommit() {
+    VisibleChanges changes = ALL.get(currentKey());
+    if (changes == null) {
+      return () -> {};
+    }
+    synchronized (changes) {
+      boolean before = changes.isInCommit;
+      return () -> {
+        synchronized (changes) {
+          changes.isInCommit = before;
+        }
+      };
+    }
+  }
+
+  /** Call this before each change of Spark's catalog. */
+  public static void beginCatalogCall() {
+    update(it -> it.openCatalogCalls++);
+  }
+
+  /**
+   * Call this after a successful change of Spark's catalog. Hive's CREATE TABLE AS drops its table
+   * after a failure, and has then changed nothing.
+   *
+   * @param created the table that the call has created, or null
+   * @param dropped the table that the call has dropped, or null
+   */
+  public static void endCatalogCall(String created, String dropped) {
+    update(
+        it -> {
+          it.openCatalogCalls--;
+          if (it.createdTables == null) {
+            it.createdTables = new HashSet<>();
+          }
+          if (created != null) {
+            it.createdTables.add(created);
+          } else if (!it.createdTables.remove(dropped)) {
+            it.mayHaveChanged = true;
+          }
+        });
+  }
+
+  /**
+   * Returns what an operation has changed, as the protocol names it; null if the operation is
+   * unknown. If it has changed nothing, its later changes are refused.
+   */
+  static String sealAndDescribe(String sessionAndOperation) {
+    VisibleChanges changes = ALL.get(sessionAndOperation);
+    return changes == null ? null : changes.sealAndDescribe();
+  }
+
+  private synchronized String sealAndDescribe() {
+    boolean isInCommand = isInUnseenCommand || openCatalogCalls > 0;
+    if (isInCommit && !isScript) {
+      return "in-commit";
+    }
+    if (isInCommit
+        || mayHaveChanged
+        || (createdTables != null && !createdTables.isEmpty())
+        || (isInCommand && isScript)) {
+      return "possible";
+    }
+    if (isInCommand) {
+      return "in-command";
+    }
+    isSealed = true;
+    return willCallCatalog ? "none-so-far" : "none";
+  }
+}

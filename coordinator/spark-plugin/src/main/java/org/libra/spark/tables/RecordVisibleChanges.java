@@ -1,0 +1,175 @@
+package org.libra.spark.tables;
+
+import java.util.Collections;
+import java.util.Locale;
+import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
+import org.apache.spark.sql.catalyst.catalog.DropTableEvent;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
+import org.apache.spark.sql.catalyst.plans.logical.Call;
+import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.TableCapability;
+import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.libra.spark.cancel.CancellableWrite.Phase;
+import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.compat.SparkClasses;
+
+/**
+ * Tells {@link VisibleChanges} about each command that is going to run, and about each change of
+ * Spark's catalog. A command that this class does not know counts as a change.
+ */
+public final class RecordVisibleChanges extends Rule<LogicalPlan> {
+  /** Spark's commands that only read, or change only the session or caches. */
+  private static final Pattern WITHOUT_CHANGES =
+      Pattern.compile(
+          "(Show|Desc|Explain|List|Cache|Uncache|ClearCache|Refresh|Noop|Reset|Add(Jars|Files|Archives)"
+              + "|Set(Command|Variable|Catalog|Namespace(Command)?$|Path)|(Create|Drop)(Variable|TempView)"
+              + "|(Declare|Open|Fetch|Close)Cursor).*");
+
+  /** Spark's commands that check their input first, and write no rows. */
+  private static final Pattern DDL =
+      Pattern.compile(
+          "(?!.*AsSelect)(Create|Drop|Alter|Add|Rename|Set|Unset|Comment|Truncate|Analyze|Repair"
+              + "|Recover|LoadData|ReplaceColumns).*");
+
+  /** The formats that a table's commit protocol writes. */
+  private static final Set<String> FILE_FORMATS =
+      Set.of("avro", "csv", "json", "orc", "parquet", "text", "xml");
+
+  /** The commands of these packages only wrap another command, which this rule sees next. */
+  private static final Pattern WRAPPERS =
+      Pattern.compile("org[.]libra[.]spark[.](tables|rights)[.].*");
+
+  private static final Set<ExternalCatalogWithListener> WATCHED =
+      Collections.newSetFromMap(new WeakHashMap<>());
+
+  private final SparkSession session;
+
+  public RecordVisibleChanges(SparkSession session) {
+    this.session = session;
+  }
+
+  /** Records the call of a procedure, which Spark runs during the analysis. */
+  public static final class BeforeAnalysis extends Rule<LogicalPlan> {
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
+      if (plan instanceof Call call && call.execute()) {
+        VisibleChanges.beginChange();
+      }
+      return plan;
+    }
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    if (DriverContext.clientOperationId().isEmpty()) {
+      return plan;
+    }
+    for (LogicalPlan command : AddTableLocks.commands(plan)) {
+      if (!changesNothing(command) && !AddTableLocks.isExplained()) {
+        watch(session.sharedState().externalCatalog());
+        if (CallStack.isInScript()) {
+          VisibleChanges.noteScript();
+        }
+        record(command);
+      }
+    }
+    return plan;
+  }
+
+  private static boolean changesNothing(LogicalPlan command) {
+    if (command instanceof ExternalCommandExecutor external) {
+      return WRAPPERS.matcher(external.runner().getClass().getName()).matches();
+    }
+    if (command instanceof CreateViewCommand view) {
+      return view.viewType().toString().contains("TempView");
+    }
+    DataSourceV2Relation target = targetOf(command);
+    if (target != null) {
+      String table = target.table().getClass().getSimpleName();
+      return SparkClasses.isBuiltIn(target.table().getClass())
+          && SparkClasses.SOURCES_WITHOUT_STORED_DATA.contains(table);
+    }
+    return SparkClasses.isBuiltIn(command.getClass())
+        && WITHOUT_CHANGES.matcher(command.getClass().getSimpleName()).matches();
+  }
+
+  private static void record(LogicalPlan command) {
+    String name = command.getClass().getSimpleName();
+    boolean isDelta = command.getClass().getName().startsWith(DeltaLogStore.DELTA_PACKAGE);
+    if (isGuardedWrite(command)) {
+      VisibleChanges.beginGuardedWrite();
+    } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)
+        && !(command instanceof CreateDataSourceTableAsSelectCommand)) {
+      VisibleChanges.beginCatalogCommand();
+    } else if (command instanceof ExternalCommandExecutor external
+        ? external.runner().getClass().getName().startsWith("org.libra.")
+        : isDelta ? DeltaLogStore.isInstalled() : DDL.matcher(name).matches()) {
+      VisibleChanges.beginUnseenCommand();
+    } else {
+      VisibleChanges.beginChange();
+    }
+  }
+
+  /** Returns whether the command changes nothing before a commit that the plug-in sees. */
+  private static boolean isGuardedWrite(LogicalPlan command) {
+    if (SparkClasses.FILE_WRITE_COMMANDS.contains(command.getClass().getSimpleName())) {
+      return TableSettings.usesLibraCommitProtocol();
+    }
+    if (command instanceof CreateDataSourceTableAsSelectCommand create) {
+      // Other sources, such as JDBC, write without a command of their own.
+      return create
+          .table()
+          .provider()
+          .exists(it -> FILE_FORMATS.contains(it.toLowerCase(Locale.ROOT)));
+    }
+    Phase phase = RegisterCancellableWrites.phaseOf(command);
+    if (phase != Phase.COMMITS_AFTER_JOBS) {
+      return phase == Phase.CHECKS_CANCEL_BEFORE_COMMIT;
+    }
+    // Iceberg commits a merged schema while it plans the write.
+    DataSourceV2Relation target = targetOf(command);
+    return !(command instanceof DeleteFromTable)
+        && (target == null
+            || !target.table().capabilities().contains(TableCapability.ACCEPT_ANY_SCHEMA));
+  }
+
+  private static DataSourceV2Relation targetOf(LogicalPlan command) {
+    return command instanceof V2WriteCommand write
+            && write.table() instanceof DataSourceV2Relation relation
+        ? relation
+        : null;
+  }
+
+  private static void watch(ExternalCatalogWithListener catalog) {
+    synchronized (WATCHED) {
+      if (WATCHED.add(catalog)) {
+        catalog.addListener(RecordVisibleChanges::onCatalogEvent);
+      }
+    }
+  }
+
+  /** Spark calls this in the thread that changes the catalog, before and after the change. */
+  private static void onCatalogEvent(ExternalCatalogEvent event) {
+    if (event.getClass().getSimpleName().endsWith("PreEvent")) {
+      VisibleChanges.beginCatalogCall();
+    } else {
+      VisibleChanges.endCatalogCall(
+          event instanceof CreateTableEvent it ? it.database() + "." + it.name() : null,
+          event instanceof DropTableEvent it ? it.database() + "." + it.name() : null);
+    }
+  }
+}

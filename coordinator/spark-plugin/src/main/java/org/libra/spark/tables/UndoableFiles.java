@@ -1,0 +1,243 @@
+package org.libra.spark.tables;
+
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.AtomicMoveNotSupportedException;
+import java.nio.file.Files;
+import java.nio.file.StandardCopyOption;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import org.apache.hadoop.fs.FSDataOutputStream;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.FilterFileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.security.AccessControlException;
+import org.apache.hadoop.util.Progressable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The file system through which a job commits. It remembers each visible change, so that a failed
+ * commit can leave the table as it was.
+ *
+ * <p>A delete only moves the old files into a folder of the job. {@link #finish} deletes that
+ * folder in one call, which HDFS allows or refuses as a whole. Object stores would have to copy
+ * each file. So there, and outside of the table's folder, a delete is final.
+ */
+public final class UndoableFiles extends FilterFileSystem {
+  private static final Logger LOG = LoggerFactory.getLogger(UndoableFiles.class);
+
+  private interface Undo {
+    void run() throws IOException;
+  }
+
+  /** Removes a new folder. An empty folder has no rows, so a failure does no harm. */
+  private interface EmptyFolder extends Undo {}
+
+  private final Path table;
+  private final List<Path> jobFolders;
+  private final Path replacedFiles;
+  private final Runnable checkLocks;
+
+  /** What takes each change back, the last change first. */
+  private final Deque<Undo> undos = new ArrayDeque<>();
+
+  private int replacedCount;
+  private boolean isFinal;
+
+  /**
+   * Begins a commit. All paths must be qualified.
+   *
+   * @param jobFolders the folders that readers do not see, and that end with the job
+   * @param replacedFiles a new folder for the old files, on the table's file system
+   * @param checkLocks runs before each change, and throws if the job has lost a lock
+   */
+  public UndoableFiles(
+      FileSystem fs, Path table, List<Path> jobFolders, Path replacedFiles, Runnable checkLocks) {
+    super(fs);
+    this.table = table;
+    this.jobFolders = jobFolders;
+    this.replacedFiles = replacedFiles;
+    this.checkLocks = checkLocks;
+  }
+
+  private boolean isVisible(Path path) {
+    Path qualified = fs.makeQualified(path);
+    return jobFolders.stream().noneMatch(folder -> Folders.isSameOrAncestor(folder, qualified));
+  }
+
+  @Override
+  public boolean rename(Path from, Path to) throws IOException {
+    checkLocks.run();
+    if (!isVisible(to)) {
+      return fs.rename(from, to);
+    }
+    // A call that fails may have had its effect.
+    undos.push(
+        () -> {
+          if (fs.exists(to)) {
+            require(!fs.exists(from) && fs.delete(to, true), "remove " + to);
+          }
+        });
+    boolean isRenamed;
+    try {
+      isRenamed = fs.rename(from, to);
+    } catch (AccessControlException refused) {
+      undos.pop();
+      throw refused;
+    }
+    if (isRenamed) {
+      undos.pop();
+      undos.push(() -> require(fs.delete(to, true), "remove " + to));
+    }
+    return isRenamed;
+  }
+
+  @Override
+  public boolean delete(Path path, boolean recursive) throws IOException {
+    checkLocks.run();
+    if (!isVisible(path)) {
+      return fs.delete(path, recursive);
+    }
+    if (Folders.hasAtomicRename(fs)) {
+      if (!fs.exists(path)) {
+        return false;
+      }
+      if (Folders.isSameOrAncestor(table, fs.makeQualified(path).getParent()) && moveAside(path)) {
+        return true;
+      }
+    }
+    boolean wasFinal = isFinal;
+    isFinal = true;
+    try {
+      return fs.delete(path, recursive);
+    } catch (AccessControlException refused) {
+      isFinal = wasFinal;
+      throw refused;
+    }
+  }
+
+  /** Returns false if the path is on another local disk. */
+  private boolean moveAside(Path path) throws IOException {
+    if (replacedCount == 0) {
+      Folders.create(fs, replacedFiles);
+    }
+    Path aside = new Path(replacedFiles, String.valueOf(replacedCount++));
+    boolean isLocalFolder = "file".equals(fs.getUri().getScheme()) && local(path).isDirectory();
+    undos.push(
+        () -> {
+          if (!fs.exists(path)) {
+            require(fs.rename(aside, path), "restore " + path);
+          }
+        });
+    if (!isLocalFolder) {
+      require(fs.rename(path, aside), "replace " + path);
+    } else {
+      // If a local rename fails, Hadoop copies the folder and deletes as much of it as it can.
+      try {
+        Files.move(local(path).toPath(), local(aside).toPath(), StandardCopyOption.ATOMIC_MOVE);
+      } catch (AtomicMoveNotSupportedException otherDisk) {
+        return false;
+      }
+    }
+    undos.pop();
+    undos.push(() -> require(!fs.exists(path) && fs.rename(aside, path), "restore " + path));
+    return true;
+  }
+
+  private static File local(Path path) {
+    return new File(path.toUri().getPath());
+  }
+
+  @Override
+  public boolean mkdirs(Path folder) throws IOException {
+    if (Folders.hasAtomicRename(fs) && isVisible(folder)) {
+      noteMissing(folder);
+    }
+    return fs.mkdirs(folder);
+  }
+
+  private void noteMissing(Path folder) throws IOException {
+    if (folder != null && !fs.exists(folder)) {
+      noteMissing(folder.getParent());
+      undos.push((EmptyFolder) () -> Folders.removeIfEmpty(fs, folder));
+    }
+  }
+
+  /** Hadoop calls this for the marker {@code _SUCCESS}. */
+  @Override
+  public FSDataOutputStream create(
+      Path file,
+      FsPermission permission,
+      boolean overwrite,
+      int bufferSize,
+      short replication,
+      long blockSize,
+      Progressable progress)
+      throws IOException {
+    if (!Folders.hasAtomicRename(fs)) {
+      isFinal |= isVisible(file);
+    } else if (isVisible(file) && !fs.exists(file)) {
+      undos.push(() -> require(fs.delete(file, false) || !fs.exists(file), "remove " + file));
+    }
+    return fs.create(file, permission, overwrite, bufferSize, replication, blockSize, progress);
+  }
+
+  /**
+   * Ends a commit whose new files are all in place, and deletes the old ones.
+   *
+   * @throws AccessControlException if the user may not delete them all. Call {@link #undo} then
+   */
+  public void finish() throws AccessControlException {
+    try {
+      if (replacedCount > 0) {
+        require(fs.delete(replacedFiles, true), "delete " + replacedFiles);
+      }
+    } catch (IOException error) {
+      if (error instanceof AccessControlException refused && !isFinal) {
+        throw refused;
+      }
+      // The table is complete, and a later write removes the folder.
+      LOG.warn("cannot remove the replaced files of {}", table, error);
+    }
+  }
+
+  /** Takes back as many changes as it can. Returns whether the table is as before the commit. */
+  public boolean undo() {
+    if (isFinal) {
+      return false;
+    }
+    boolean isUndone = true;
+    for (Undo undo : undos) {
+      try {
+        // Without its locks, the job could harm the files of another writer.
+        checkLocks.run();
+        undo.run();
+      } catch (IOException | RuntimeException error) {
+        LOG.warn("cannot undo a step of a commit to {}", table, error);
+        isUndone &= undo instanceof EmptyFolder;
+      }
+    }
+    try {
+      if (replacedCount > 0) {
+        Folders.removeIfEmpty(fs, replacedFiles);
+      }
+    } catch (IOException error) {
+      LOG.warn("cannot remove an empty folder in {}", table, error);
+    }
+    return isUndone;
+  }
+
+  /** Returns the folder with the files that the commit has replaced; null if there are none. */
+  public Path replacedFiles() {
+    return replacedCount > 0 ? replacedFiles : null;
+  }
+
+  private static void require(boolean hasSucceeded, String action) throws IOException {
+    if (!hasSucceeded) {
+      throw new IOException("the file system refuses to " + action);
+    }
+  }
+}

@@ -1,0 +1,51 @@
+//! What an ended statement has written.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+
+use super::bench::*;
+
+use StatementState::{Cancelled, Failed, Succeeded};
+
+fn insert(operation: &str) -> Kind {
+    Kind::Submit(Submit {
+        code: "INSERT INTO t VALUES (1)".to_owned(),
+        ..submit_to("a", "default", operation)
+    })
+}
+
+#[test]
+fn a_running_write_has_written_nothing_only_if_its_owner_says_so() {
+    let fails = |written: Written| {
+        Kind::Finish(Finish {
+            written: written.into(),
+            ..finish(1, 1, Failed)
+        })
+    };
+    for (end, expected) in [
+        (ends(1, Succeeded), Written::Yes),
+        (ends(1, Cancelled), Written::No),
+        (fails(Written::No), Written::No),
+        (fails(Written::Yes), Written::Yes),
+        (fails(Written::Unspecified), Written::Unknown),
+        (reset("a", 1, "spark-a", "spark-b"), Written::Unknown),
+    ] {
+        let mut bench = Bench::with_open_session(1);
+        bench.done(insert("op-1"));
+        assert_eq!(bench.statement(1).written(), Written::Unspecified);
+        bench.done(end.clone());
+        assert_eq!(bench.statement(1).written(), expected, "{end:?}");
+    }
+}
+
+#[test]
+fn a_write_that_ends_in_the_queue_has_written_nothing_and_a_query_says_nothing() {
+    for end in [cancel(2), reset("a", 1, "spark-a", "spark-b")] {
+        let mut bench = Bench::with_open_session(1);
+        bench.run("op-1");
+        bench.done(insert("op-2"));
+        bench.done(end);
+        assert_eq!(bench.statement(2).written(), Written::No);
+        assert_eq!(bench.statement(1).written(), Written::Unspecified);
+    }
+}

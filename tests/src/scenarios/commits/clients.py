@@ -1,0 +1,113 @@
+"""How the scenario runs statements, and how it looks at the files of a table without Spark."""
+
+import dataclasses
+import json
+import re
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+from pyspark.errors import PySparkException
+from pyspark.sql.connect.session import SparkSession
+
+
+@dataclasses.dataclass
+class End:
+    has_succeeded: bool
+    # None if the statement cannot write.
+    written: str
+    error: str = ""
+    rows: list = None
+
+
+def written_in(message):
+    found = re.search(r"\(written: (\w+)\)", message)
+    return found and found[1]
+
+
+def call(url, method="GET", body=None):
+    request = urllib.request.Request(url, body and json.dumps(body).encode(), {"Content-Type": "application/json"}, method=method)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+        return json.loads(response.read() or "null")
+
+
+class Libra:
+    def __init__(self, ready):
+        while not Path(ready).exists():
+            time.sleep(0.2)
+        self.ports = json.loads(Path(ready).read_text())
+        self.api = self.ports["rest"].removesuffix("/").removesuffix("/api/v1") + "/api/v1"
+        self.spark = SparkSession.builder.remote(f"sc://127.0.0.1:{self.ports['connect']}").create()
+
+    def sql(self, code):
+        """Runs a statement through REST."""
+        statement = call(f"{self.api}/sessions/default/statements?wait=50", "POST", {"code": code, "reuse": False})
+        while statement["state"] in ("queued", "running"):
+            statement = call(f"{self.api}/statements/{statement['jobId']}?wait=50")
+        error = statement.get("error")
+        text = f"{error['errorClass']}: {error['message']}" if error else ""
+        return End(statement["state"] == "succeeded", statement.get("written"), text, statement.get("result", {}).get("rows"))
+
+    def rows(self, *statements):
+        """Runs statements that must succeed, and returns the sorted rows of the last one."""
+        for code in statements:
+            end = self.sql(code)
+            assert end.has_succeeded, f"{code}: {end.error}"
+        return sorted(end.rows or [])
+
+    def pyspark(self, action):
+        """Runs a function of a PySpark session. Such a client finds `written` in the message of its error."""
+        try:
+            action(self.spark)
+        except PySparkException as error:
+            return End(False, written_in(str(error)), str(error))
+        return End(True, "yes")
+
+
+class LocalFiles:
+    name = "local"
+
+    def __init__(self, folder):
+        self.root = Path(folder, "tables")
+        self.url = f"file:{self.root}"
+
+    def list(self, folder):
+        """The name, the size and the time of each entry. A folder has None for both."""
+        path = self.root / folder
+        entries = [(it, it.stat()) for it in path.iterdir()] if path.exists() else []
+        return [(it.name, *((None, None) if it.is_dir() else (stat.st_size, stat.st_mtime_ns))) for it, stat in entries]
+
+
+class Hdfs:
+    name = "hdfs"
+
+    def __init__(self, url, web):
+        self.url, self.web = f"{url}/tables", web
+        self.as_superuser("", "MKDIRS", permission=777)
+
+    def as_superuser(self, path, operation, method="PUT", **parameters):
+        query = "".join(f"&{key}={value}" for key, value in parameters.items())
+        return call(f"{self.web}/webhdfs/v1/tables/{path}?user.name=hdfs&op={operation}{query}", method)
+
+    def statuses(self, folder):
+        try:
+            return self.as_superuser(folder, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
+        except urllib.error.HTTPError as error:
+            assert error.code == 404, error
+            return []
+
+    def list(self, folder):
+        return [
+            (it["pathSuffix"], *((None, None) if it["type"] == "DIRECTORY" else (it["length"], it["modificationTime"])))
+            for it in self.statuses(folder)
+        ]
+
+
+def data_files(files, folder):
+    """The files below a folder that a reader can see, each with its size and time."""
+    found = set()
+    for name, size, changed_at in files.list(folder):
+        if not name.startswith(("_", ".")):
+            found |= data_files(files, f"{folder}/{name}") if size is None else {(f"{folder}/{name}", size, changed_at)}
+    return found

@@ -1,0 +1,137 @@
+"""Fixed examples: what failed statements report, and what they leave on HDFS."""
+
+from clients import data_files, written_in
+from faults import Fault
+
+BAD_ROWS = "SELECT CAST(raise_error('bad row') AS INT) AS id, 1 AS p FROM range(1)"
+ROWS = [[1, 1], [2, 2], [3, 3]]
+
+
+def expect(end, written, error=""):
+    assert end.written == written and error in end.error and end.has_succeeded == (not error), end
+
+
+def three_partitions(libra, name):
+    table = f"hdfs_tables.{name}"
+    create = f"CREATE TABLE {table} (id INT, p INT) USING csv PARTITIONED BY (p)"
+    libra.rows(create, f"INSERT INTO {table} VALUES (1, 1), (2, 2), (3, 3)")
+    return table
+
+
+def each_kind_of_statement_says_what_it_has_written(libra, *_):
+    for code, written, error in [
+        ("CREATE TABLE kinds (id INT, p INT) USING csv", "yes", ""),
+        ("SELECT 1", None, ""),
+        ("SET a = b", None, ""),
+        ("INSERT INTO", "no", "PARSE_SYNTAX_ERROR"),
+        ("INSERT INTO nothing VALUES (1)", "no", "TABLE_OR_VIEW_NOT_FOUND"),
+        ("CREATE TABLE nothing.t (id INT) USING csv", "no", "SCHEMA_NOT_FOUND"),
+        ("CREATE TABLE kinds (id INT) USING csv", "no", "TABLE_OR_VIEW_ALREADY_EXISTS"),
+        ("CREATE SCHEMA default", "no", "SCHEMA_ALREADY_EXISTS"),
+        ("DROP TABLE nothing", "no", "TABLE_OR_VIEW_NOT_FOUND"),
+        ("ALTER TABLE kinds ADD COLUMNS (id INT)", "no", "ALREADY_EXISTS"),
+        (f"INSERT OVERWRITE kinds {BAD_ROWS}", "no", "bad row"),
+        (f"CREATE TABLE bad USING csv AS {BAD_ROWS}", "no", "bad row"),
+        (f"CREATE TABLE bad_hive STORED AS textfile AS {BAD_ROWS}", "no", "bad row"),
+        (f"BEGIN DECLARE n INT; SET n = 1; INSERT INTO kinds {BAD_ROWS}; END", "no", "bad row"),
+        ("BEGIN INSERT INTO kinds VALUES (1, 1); SELECT * FROM nothing; END", "unknown", "TABLE_OR_VIEW_NOT_FOUND"),
+        ("BEGIN ALTER TABLE kinds SET TBLPROPERTIES (a = 1); DROP TABLE nothing; END", "unknown", "TABLE_OR_VIEW_NOT_FOUND"),
+        ("EXECUTE IMMEDIATE 'INSERT INTO nothing VALUES (1)'", "no", "TABLE_OR_VIEW_NOT_FOUND"),
+    ]:
+        end = libra.sql(code)
+        assert end.written == written and error in end.error and end.has_succeeded == (not error), f"{code}: {end}"
+    assert libra.rows("SELECT * FROM kinds") == [[1, 1]] and libra.rows("SHOW TABLES LIKE 'bad*'") == []
+
+
+def other_ports_say_it_in_the_message(libra, *_):
+    import adbc_driver_flightsql.dbapi as flight
+    from pyhive import hive
+
+    libra.rows("CREATE TABLE ports (id INT, p INT) USING csv")
+    script = "BEGIN INSERT INTO ports VALUES (1, 1); SELECT * FROM nothing; END"
+    for connection in (
+        flight.connect(f"grpc://127.0.0.1:{libra.ports['flight']}", autocommit=True),
+        hive.connect("127.0.0.1", libra.ports["thrift"], auth="NOSASL"),
+    ):
+        for code, written in [(f"INSERT INTO ports {BAD_ROWS}", "no"), (script, "unknown")]:
+            try:
+                with connection.cursor() as cursor:
+                    cursor.execute(code)
+                    message = str(cursor.fetchall())
+            except Exception as error:
+                message = str(error)
+            assert written_in(message) == written, message
+        connection.close()
+    expect(libra.pyspark(lambda spark: spark.sql(script)), "unknown", "TABLE_OR_VIEW_NOT_FOUND")
+    expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.insertInto("ports")), "no", "bad row")
+    expect(libra.pyspark(lambda spark: spark.range(1).write.saveAsTable("ports")), "no", "TABLE_OR_VIEW_ALREADY_EXISTS")
+    # Spark drops the table before it runs the query.
+    expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.saveAsTable("ports", mode="overwrite")), "unknown", "bad row")
+
+
+def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(libra, faults, _):
+    table = three_partitions(libra, "dying")
+    faults.arm(None)
+    libra.rows(f"INSERT INTO {table} VALUES (4, 1), (4, 4)")
+    calls = [step for step in faults.steps if step.service == "metastore"]
+    faults.arm(Fault("metastore", next(n for n, step in enumerate(calls) if step.is_change), "before", True))
+    end = libra.sql(f"INSERT INTO {table} VALUES (5, 1), (5, 5)")
+    faults.arm(None)
+    expect(end, "unknown", "LIBRA_OUTCOME_UNKNOWN")
+    assert libra.rows(f"SELECT p FROM {table} WHERE id = 5") == [[1]]
+    faults.arm(Fault("metastore", 0, "before", True))
+    expect(libra.sql(f"INSERT INTO {table} VALUES (6, 1), (6, 6)"), "no", "Exception")
+
+
+def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
+    def of_another_user(folder):
+        hdfs.as_superuser(f"{folder}/p=2", "SETOWNER", owner="alice")
+
+    def with_snapshot(folder):
+        hdfs.as_superuser(f"{folder}/p=2", "ALLOWSNAPSHOT")
+        hdfs.as_superuser(f"{folder}/p=2", "CREATESNAPSHOT")
+
+    def in_sticky_folder(folder):
+        for path in (folder, f"{folder}/p=2"):
+            hdfs.as_superuser(path, "SETOWNER", owner="alice")
+            hdfs.as_superuser(path, "SETPERMISSION", permission=1777)
+
+    for protect, error in [(of_another_user, "AccessControlException"), (with_snapshot, "napshot"), (in_sticky_folder, "sticky")]:
+        table, folder = three_partitions(libra, protect.__name__), f"schema/{protect.__name__}"
+        protect(folder)
+        before = data_files(hdfs, folder)
+        for mode, rows in [("static", "(7, 1)"), ("dynamic", "(7, 1), (7, 2), (7, 3)")]:
+            libra.rows(f"SET spark.sql.sources.partitionOverwriteMode = {mode}")
+            end = libra.sql(f"INSERT OVERWRITE {table} VALUES {rows}")
+            libra.rows("RESET spark.sql.sources.partitionOverwriteMode")
+            expect(end, "no", error)
+            assert "UncheckedIOException" not in end.error, end
+            assert libra.rows(f"SELECT * FROM {table}") == ROWS and data_files(hdfs, folder) == before
+            assert {it[0] for it in hdfs.list(folder)} == {"_SUCCESS", "p=1", "p=2", "p=3"}, hdfs.list(folder)
+
+
+def new_partitions_get_the_mode_of_the_umask(libra, _, hdfs):
+    table = three_partitions(libra, "modes")
+    hdfs.as_superuser("schema/modes", "SETPERMISSION", permission=777)
+    for mode, verb, partition in [("static", "OVERWRITE", 1), ("static", "INTO", 2), ("dynamic", "OVERWRITE", 3)]:
+        setting = "spark.sql.sources.partitionOverwriteMode"
+        libra.rows(f"SET {setting} = {mode}", f"INSERT {verb} {table} VALUES (7, {partition})", f"RESET {setting}")
+    modes = {it["pathSuffix"]: it["permission"] for it in hdfs.statuses("schema/modes") if it["type"] == "DIRECTORY"}
+    assert modes == {"p=1": "755", "p=2": "755", "p=3": "755"}, modes
+
+
+def a_name_quota_leaves_no_folders(libra, _, hdfs):
+    libra.rows("CREATE TABLE hdfs_tables.quota (id INT) USING csv")
+    hdfs.as_superuser("schema/quota", "SETQUOTA", namespacequota=4)
+    expect(libra.sql("INSERT INTO hdfs_tables.quota VALUES (1)"), "no", "quota")
+    assert hdfs.list("schema/quota") == [], hdfs.list("schema/quota")
+
+
+ALL = [
+    each_kind_of_statement_says_what_it_has_written,
+    other_ports_say_it_in_the_message,
+    a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
+    an_overwrite_that_hdfs_refuses_keeps_all_rows,
+    new_partitions_get_the_mode_of_the_umask,
+    a_name_quota_leaves_no_folders,
+]

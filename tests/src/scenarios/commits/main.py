@@ -1,0 +1,183 @@
+"""Lets one step of a write fail, and compares `written` with the table. `mod.rs` starts this.
+
+    main.py SETUP_AS_JSON
+
+Prints a line for each failure, and at last one line of JSON with the counts and the broken promises.
+"""
+
+import collections
+import dataclasses
+import itertools
+import json
+import logging
+import random
+import sys
+import traceback
+import warnings
+
+import examples
+from clients import Hdfs, Libra, LocalFiles, data_files
+from faults import Fault, Faults
+
+NO, UNKNOWN = "failures with `written: no`", "failures with `written: unknown`"
+PLAIN, PARTITIONED = "(id INT, p INT) USING csv", "(id INT, p INT) USING csv PARTITIONED BY (p)"
+HIVE, HIVE_PARTITIONED = "(id INT, p INT) STORED AS textfile", "(id INT) PARTITIONED BY (p INT) STORED AS textfile"
+OLD_ROWS = [[0, 0], [0, 1]]
+# An old partition and a new one.
+NEW_ROWS, QUERY = [[1, 1], [1, 2]], "SELECT /*+ COALESCE(1) */ * FROM VALUES (1, 1), (1, 2) AS v(id, p)"
+
+
+@dataclasses.dataclass(frozen=True)
+class Write:
+    name: str
+    # The definition of the table. None if the write creates it.
+    table: str
+    # SQL, or a function of a PySpark session and the table's name.
+    code: object
+    # The old rows that stay.
+    kept: list
+
+
+def overwrite_partitions(spark, table):
+    spark.conf.set("spark.sql.sources.partitionOverwriteMode", "dynamic")
+    spark.sql(QUERY).write.insertInto(table, overwrite=True)
+
+
+WRITES = [
+    Write("append", PLAIN, f"INSERT INTO {{table}} {QUERY}", OLD_ROWS),
+    Write("append to partitions", PARTITIONED, f"INSERT INTO {{table}} {QUERY}", OLD_ROWS),
+    Write("overwrite", PARTITIONED, f"INSERT OVERWRITE {{table}} {QUERY}", []),
+    Write("dynamic overwrite of a DataFrame", PARTITIONED, overwrite_partitions, OLD_ROWS[:1]),
+    Write("create as", None, f"CREATE TABLE {{table}} USING parquet PARTITIONED BY (p) AS {QUERY}", []),
+    Write("Hive's overwrite", HIVE, f"INSERT OVERWRITE {{table}} {QUERY}", []),
+    Write("Hive's append to partitions", HIVE_PARTITIONED, f"INSERT INTO {{table}} {QUERY}", OLD_ROWS),
+]
+
+
+class Series:
+    """One kind of write on one file system. Its table is made anew whenever a write has changed it."""
+
+    numbers = itertools.count()
+
+    def __init__(self, libra, faults, files, write):
+        self.libra, self.faults, self.files, self.write = libra, faults, files, write
+        self.name = f"{write.name} on {files.name}"
+        self.before = None
+        self.untried = []
+
+    def prepare(self):
+        if self.before is None:
+            self.folder = f"t{next(self.numbers)}"
+            self.table = f"{self.files.name}_tables.{self.folder}"
+            if self.write.table:
+                old = QUERY.replace("(1, 1), (1, 2)", "(0, 0), (0, 1)")
+                self.libra.rows(f"CREATE TABLE {self.table} {self.write.table}", f"INSERT INTO {self.table} {old}")
+            self.before = self.state()
+
+    def state(self):
+        """The rows (None without a table), the partitions and the files."""
+        read = self.libra.sql(f"SELECT id, p FROM {self.table}")
+        assert read.has_succeeded or read.error.startswith("TABLE_OR_VIEW_NOT_FOUND"), read.error
+        has_partitions = read.has_succeeded and "PARTITIONED" in (self.write.table or "PARTITIONED")
+        partitions = self.libra.rows(f"SHOW PARTITIONS {self.table}") if has_partitions else []
+        return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.folder}")
+
+    def run(self, fault):
+        """Runs the write. Returns its end, its steps, the step that has failed, and a broken promise or None."""
+        self.prepare()
+        code = self.write.code
+        self.faults.arm(fault)
+        if callable(code):
+            end = self.libra.pyspark(lambda spark: code(spark, self.table))
+        else:
+            end = self.libra.sql(code.format(table=self.table))
+        steps, failed = self.faults.steps, self.faults.failed
+        self.faults.arm(None)
+        before, after = self.before, self.state()
+        if after != before or end.written != "no":
+            self.before = None
+        return end, steps, failed, self.judge(fault, end, steps, before, after)
+
+    def judge(self, fault, end, steps, before, after):
+        if end.has_succeeded:
+            is_right = end.written == "yes" and after[0] == sorted(self.write.kept + NEW_ROWS)
+            return None if is_right else f"a success with `written: {end.written}` has left {after[0]}"
+        if end.written == "no":
+            return None if after == before else f"`written: no`, but {before} has become {after}"
+        if end.written != "unknown":
+            return f"a failure with `written: {end.written}`: {end.error:.300}"
+        if "LIBRA_OUTCOME_UNKNOWN" not in end.error:
+            return f"`written: unknown` with Spark's own error: {end.error:.300}"
+        # Only a look at the files shows what Hive has done. `outcomes.md` has this limit.
+        is_blind = "Hive" in self.write.name and fault.service == "files" and fault.lasts
+        if after == before and not is_blind and not any(step.is_change for step in steps):
+            return f"`written: unknown` before the first visible change: {end.error:.300}"
+        return None
+
+    def draw_faults(self, dice):
+        """Runs the write once to learn its steps. Each step gets a fault before one gets its second."""
+        end, steps, _, broken = self.run(None)
+        assert end.has_succeeded and not broken, f"{self.name}: {end.error} {broken}"
+        rounds = collections.defaultdict(list)
+        numbers = collections.Counter()
+        for step in steps:
+            kinds = [("before", True), ("after", True)] if step.is_change else [("before", True)]
+            if step.service == "files":
+                kinds += [("before", False)] + [("after", False), ("refused", False)] * step.is_change
+            dice.shuffle(kinds)
+            for turn, kind in enumerate(kinds):
+                # The steps that change the table matter most, so all their faults come early.
+                rounds[min(turn, 1) - 1 if step.is_change else turn].append(Fault(step.service, numbers[step.service], *kind))
+            numbers[step.service] += 1
+        for turn in sorted(rounds):
+            self.untried += dice.sample(rounds[turn], len(rounds[turn]))
+        return len(steps)
+
+
+def main():
+    setup = json.loads(sys.argv[1])
+    # PySpark prints the server's stack trace of each error.
+    logging.disable()
+    warnings.simplefilter("ignore")
+    faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
+    libra = Libra(setup["ready"])
+    local, hdfs = LocalFiles(setup["folder"]), Hdfs(setup["hdfs"], setup["webHdfs"])
+    for files in (local, hdfs):
+        libra.rows(f"CREATE SCHEMA {files.name}_tables LOCATION '{files.url}/schema'")
+    counts, broken = collections.Counter(), []
+
+    for example in examples.ALL if setup["examples"] else []:
+        try:
+            example(libra, faults, hdfs)
+            counts["examples"] += 1
+        except AssertionError:
+            broken.append(f"{example.__name__}: {traceback.format_exc(limit=-2)}")
+            print(broken[-1], flush=True)
+        faults.arm(None)
+
+    dice = random.Random(setup["seed"])
+    if setup["short"]:
+        chosen = [(dice.choice([local, hdfs]), write) for write in dice.sample(WRITES, 4)]
+    else:
+        chosen = itertools.product([local, hdfs], WRITES)
+    all_series = [Series(libra, faults, files, write) for files, write in chosen]
+    counts["steps of the writes"] = sum(series.draw_faults(dice) for series in all_series)
+    hit = set()
+    while (counts[NO] < setup["count"] or not counts[UNKNOWN]) and any(it.untried for it in all_series):
+        for series in (it for it in all_series if it.untried):
+            fault = series.untried.pop(0)
+            end, _, failed, wrong = series.run(fault)
+            if failed:
+                hit.add((series.name, fault.service, fault.number))
+                counts[f"faults of the {fault.service}, on {series.files.name}"] += 1
+                counts["faults that a write has survived" if end.has_succeeded else f"failures with `written: {end.written}`"] += 1
+            line = f"{series.name}, {fault} at {failed}: {wrong or end.written}"
+            print(counts[NO], "BROKEN" * bool(wrong), line, flush=True)
+            broken += [line] * bool(wrong)
+    counts["steps that have got a fault"] = len(hit)
+    libra.spark.stop()
+    print(json.dumps({"counts": counts, "broken": broken}))
+
+
+if __name__ == "__main__":
+    main()
