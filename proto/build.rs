@@ -283,6 +283,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
+        .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")
+        .field_attribute(".libra.registry.v1.Lock.requested_at_ms", "#[serde(skip)]")
         .btree_map(".libra.raft.v1")
         .btree_map(".libra.admin.v1")
         // Comments of a .proto are prose, not doctests.

@@ -97,6 +97,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: It refuses writes, has given up leadership and does not renew its lease. It recovers by itself when there is free space.
+      - alert: LibraAuditFails
+        expr: libra_health_up{component="audit"} == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log"
+          description: It serves, and loses the lines. `libra admin doctor` names the file and the error.
 
   - name: libra-load
     rules:
@@ -164,6 +171,20 @@ groups:
         annotations:
           summary: "Spark servers of the server group {{ $labels.server_group }} fail to start"
           description: "`libra admin doctor` shows why. Without any server, statements of the group fail."
+      - alert: LibraLockStuck
+        expr: max by (job) (libra_table_locks{state="stuck"}) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: A Spark process has stopped answering during a commit
+          description: Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.
+      - alert: LibraMetastoreDown
+        expr: max by (job) (libra_health_up{component="metastore"}) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: Spark cannot use its metastore
+          description: Statements on its tables fail. `libra admin doctor` names the servers and the error.
       - alert: LibraSparkCallsFail
         expr: >-
           sum by (job, instance) (rate(libra_spark_calls_total{code=~"UNAVAILABLE|DEADLINE_EXCEEDED|INTERNAL"}[5m]))

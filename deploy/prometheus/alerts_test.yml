@@ -293,6 +293,43 @@ tests:
             exp_annotations:
               summary: 'Spark servers of the server group bi fail to start'
               description: '`libra admin doctor` shows why. Without any server, statements of the group fail.'
+  - name: LibraLockStuck
+    interval: 15s
+    input_series:
+      - {series: 'libra_table_locks{job="libra",instance="a",state="stuck"}', values: '1x12'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LibraLockStuck
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "page"}
+            exp_annotations:
+              summary: 'A Spark process has stopped answering during a commit'
+              description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.'
+  - name: LibraMetastoreDown
+    interval: 15s
+    input_series:
+      - {series: 'libra_health_up{job="libra",instance="a",component="metastore"}', values: '0x12'}
+      - {series: 'libra_health_up{job="libra",instance="a",component="raft"}', values: '1x12'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LibraMetastoreDown
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "page"}
+            exp_annotations:
+              summary: 'Spark cannot use its metastore'
+              description: 'Statements on its tables fail. `libra admin doctor` names the servers and the error.'
+  - name: LibraAuditFails
+    interval: 15s
+    input_series:
+      - {series: 'libra_health_up{job="libra",instance="a",component="audit"}', values: '0x12'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LibraAuditFails
+        exp_alerts:
+          - exp_labels: {job: "libra", instance: "a", component: "audit", severity: "page"}
+            exp_annotations:
+              summary: 'a cannot write its audit log'
+              description: 'It serves, and loses the lines. `libra admin doctor` names the file and the error.'
   - name: LibraSparkCallsFail
     interval: 15s
     input_series:
@@ -415,6 +452,10 @@ tests:
       - {series: 'libra_scheduler_cleanups{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_results_under_replicated{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_results_copies_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0x480'}
+      - {series: 'libra_table_locks{job="libra",instance="a",state="stuck"}', values: '0x400'}
+      - {series: 'libra_table_locks{job="libra",instance="a",state="publishing"}', values: '2x400'}
+      - {series: 'libra_health_up{job="libra",instance="a",component="metastore"}', values: '1x400'}
+      - {series: 'libra_health_up{job="libra",instance="a",component="audit"}', values: '1x400'}
     alert_rule_test:
       - {eval_time: 100m, alertname: LibraNoLeader, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraNodeCutOff, exp_alerts: []}
@@ -446,3 +487,6 @@ tests:
       - {eval_time: 100m, alertname: LibraResultsLost, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraResultsUnderReplicated, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraCopiesFail, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraLockStuck, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraMetastoreDown, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraAuditFails, exp_alerts: []}

@@ -96,6 +96,26 @@ impl Client {
         }))
     }
 
+    /// What a failed call says against the endpoint's TLS; `None` if it has failed for another reason.
+    pub fn tls_problem(&self, error: &SparkError) -> Option<Unusable> {
+        // tonic keeps only the text of an error of rustls.
+        let message = &error.error.message;
+        if !self.endpoint().use_ssl() || error.is_from_spark() {
+            None
+        } else if message.contains("received corrupt message") {
+            Some(Unusable {
+                problem: "Libra connects with TLS, but the port has none".to_owned(),
+                cure: "Spark's own port has no TLS: write use_ssl=false into spark.remote, and restart the nodes",
+            })
+        } else {
+            let reason = message.get(message.find("invalid peer certificate")?..)?;
+            Some(Unusable {
+                problem: format!("Libra does not trust its TLS certificate ({reason})"),
+                cure: "give the server a valid certificate for its host name, from an authority that the nodes trust (SSL_CERT_FILE)",
+            })
+        }
+    }
+
     /// Compares the protocol versions. Then opens a session, because a plug-in for another Spark may fail only there.
     async fn try_plugin(&self, limit: Duration) -> Result<Option<Unusable>, SparkError> {
         if let Some(hello) = self.hello().await? {
@@ -180,7 +200,7 @@ fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusa
         Err(status) => match status.code() {
             Code::Unauthenticated | Code::PermissionDenied => (
                 format!("it refuses Libra's calls ({})", status.message()),
-                "write the server's token into spark.remote (sc://host:port/;token=…, which implies TLS), and restart the nodes",
+                "write the server's token into spark.remote (sc://host:port/;token=…), and restart the nodes",
             ),
             Code::Unimplemented => (
                 "it is no Spark Connect server".to_owned(),

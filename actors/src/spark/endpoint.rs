@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
@@ -13,6 +13,7 @@ use super::observer::{CallObserver, Optional, OptionalObserver};
 use super::pushed_state::{PushedState, StateSource};
 
 const DEFAULT_PORT: u16 = 15002;
+const HTTPS_PORT: u16 = 443;
 const DEFAULT_USER_ID: &str = "libra";
 const DEFAULT_USER_AGENT: &str = concat!("libra/", env!("CARGO_PKG_VERSION"));
 const FORM: &str = "`sc://host[:port]/;name=value;…`";
@@ -46,9 +47,11 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses `sc://host:port/;name=value;…`. Known parameters are `token` (implies TLS), `use_ssl`, `user_id`,
+    /// Parses `sc://host:port/;name=value;…`. Known parameters are `token`, `use_ssl`, `user_id`,
     /// `user_agent` and `grpc_max_message_size`; any other parameter is sent as a request header, as Spark's
     /// clients do. Values are percent-decoded.
+    ///
+    /// Unlike in Spark's clients, a token implies TLS only on port 443, because Spark's own port has no TLS.
     ///
     /// # Errors
     /// The error names the wrong part or parameter, its value, and what is allowed.
@@ -81,7 +84,7 @@ impl Endpoint {
         let (host, port) = host_and_port(authority).map_err(|(f, v, a)| refuse(f, v, a))?;
         let parameters = Parameters::read(tail).map_err(|(f, v, a)| refuse(&f, &v, a))?;
         let (use_ssl, fields) = parameters
-            .take_ssl(&host)
+            .take_ssl(port)
             .map_err(|(f, v, a)| refuse(&f, &v, a))?;
         fields
             .into_endpoint(host, port, use_ssl)
@@ -269,21 +272,15 @@ impl Parameters {
         Ok(Self(parameters))
     }
 
-    /// Decides whether to use TLS. A token requires TLS, unless the host is this machine. Returns the decision
-    /// and the other parameters.
-    fn take_ssl(mut self, host: &str) -> Result<(bool, Self), Refused> {
+    /// Decides whether to use TLS. Returns the decision and the other parameters.
+    fn take_ssl(mut self, port: u16) -> Result<(bool, Self), Refused> {
         let has_token = self.0.contains_key("token");
         let use_ssl = match self.0.remove("use_ssl").as_deref() {
-            None => has_token,
+            None => has_token && port == HTTPS_PORT,
             Some(text) if text.eq_ignore_ascii_case("true") => true,
             Some(text) if text.eq_ignore_ascii_case("false") => false,
             Some(text) => return Err(("use_ssl".into(), text.into(), "`true` or `false`")),
         };
-        let loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        if has_token && !use_ssl && !loopback {
-            let allowed = "`true` where there is a `token`, unless the host is this machine";
-            return Err(("use_ssl".into(), "false".into(), allowed));
-        }
         Ok((use_ssl, self))
     }
 

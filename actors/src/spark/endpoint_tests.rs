@@ -22,7 +22,14 @@ fn names_hosts_and_ports() {
             "sc://[2001:db8::7]:80",
             "https://[2001:db8::7]:80",
         ),
-        ("sc://h:1/;token=t", "sc://h:1", "https://h:1"),
+        ("sc://h:1/;token=t", "sc://h:1", "http://h:1"),
+        ("sc://h:1/;token=t;use_ssl=true", "sc://h:1", "https://h:1"),
+        ("sc://h:443/;token=t", "sc://h:443", "https://h:443"),
+        (
+            "sc://h:443/;token=t;use_ssl=false",
+            "sc://h:443",
+            "http://h:443",
+        ),
         (
             "sc://127.0.0.1:1/;token=t;use_ssl=false",
             "sc://127.0.0.1:1",
@@ -82,7 +89,6 @@ fn refusals_name_the_field_and_never_a_secret() {
         ("sc://h/;token=", "token", ""),
         ("sc://h/;token=hush%0A", "token", "…"),
         ("sc://h/;token=hush;token=hush", "token", "…"),
-        ("sc://h/;token=hush;use_ssl=false", "use_ssl", "false"),
         ("sc://h/;use_ssl=yes", "use_ssl", "yes"),
         ("sc://h/;user_agent=%00", "user_agent", "\0"),
         ("sc://h/;session_id=1", "session_id", "1"),

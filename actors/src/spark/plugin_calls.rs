@@ -72,6 +72,10 @@ const OWNERS_FEATURE: &str = "owners";
 const PROMISES_FEATURE: &str = "promises";
 const CATALOG_ID_KEY: &str = "libra.catalog-id";
 const CATALOG_ID_FEATURE: &str = "catalog-id";
+const VIEW_OWNERS_KEY: &str = "libra.view-owners";
+const VIEW_OWNERS_FEATURE: &str = "view-owners";
+const METASTORE_KEY: &str = "libra.metastore";
+const METASTORE_FEATURE: &str = "metastore";
 const CORES_KEY: &str = "libra.cores";
 const CORES_FEATURE: &str = "cores";
 const RESERVES_FEATURE: &str = "reserves";
@@ -283,6 +287,27 @@ impl Client {
     /// When Spark gives no answer in time.
     pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
         self.ask_if_supported(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned())
+            .await
+    }
+
+    /// Why Spark cannot use its remote metastore; empty if it can. `None` if it has no such metastore, or no plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn metastore_problem(&self) -> Result<Option<String>, SparkError> {
+        let answer = self.ask_if_supported(METASTORE_FEATURE, METASTORE_KEY.to_owned());
+        Ok(answer.await?.flatten())
+    }
+
+    /// The names of all views, by owner. The plug-in reads all catalogs for that. `None` without a plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer within `limit`.
+    pub async fn views_by_owner(
+        &self,
+        limit: Duration,
+    ) -> Result<Option<BTreeMap<String, Vec<String>>>, SparkError> {
+        self.ask_within(limit, VIEW_OWNERS_FEATURE, VIEW_OWNERS_KEY.to_owned())
             .await
     }
 
@@ -700,9 +725,9 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE, CATALOG_ID_FEATURE, CORES_FEATURE, OWNERS_FEATURE],
+            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE, CATALOG_ID_FEATURE, CORES_FEATURE, OWNERS_FEATURE, VIEW_OWNERS_FEATURE, METASTORE_FEATURE],
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY],
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, LOCKS_HEADER, REUSE_HEADER],
         });

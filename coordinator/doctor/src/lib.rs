@@ -8,5 +8,5 @@ mod judge;
 mod setting_names;
 
 pub use facts::{Clock, Facts, NodeFacts, Reply};
-pub use judge::{Check, Finding, Severity, judge};
+pub use judge::{Check, Finding, LOCAL_TOKEN_CHECK, Severity, judge};
 pub use setting_names::{SESSION_MODE, setting_name, settings_set_command};

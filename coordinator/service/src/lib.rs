@@ -43,9 +43,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use audit::check_audit_file;
 use audit::refusals::Refusals;
 pub use auth::authentication::Credentials;
-pub use auth::authentication::{bearer_token, name_and_password, password_as_token};
+pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;
 pub use auth::jwt::Claims;
 pub use auth::rights::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
@@ -159,6 +160,8 @@ struct Inner {
     started_at_ms: u64,
     has_started: AtomicBool,
     draining: CancellationToken,
+    /// Why the last line of the audit log was lost; `None` if it was written.
+    audit_failure: Mutex<Option<String>>,
     /// Refused requests, counted for the audit.
     refusals: Mutex<Refusals>,
     /// When the driver of each application last sent a report to this node.
@@ -243,6 +246,7 @@ impl BackgroundService {
             started_at_ms: now_ms(),
             has_started: AtomicBool::new(false),
             draining: CancellationToken::new(),
+            audit_failure: Mutex::default(),
             refusals: Mutex::default(),
             driver_reports: Mutex::default(),
             batch_reports: Mutex::default(),

@@ -13,7 +13,7 @@ use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
 use libra_proto::registry::LockOwner;
 use libra_proto::types::{LOCK_TIMEOUT, LockAnswer};
-use libra_service::{BackgroundService, RaftRegistry};
+use libra_service::{BackgroundService, ErrorCode, RaftRegistry};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -123,6 +123,13 @@ async fn answer(
         if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok()) {
             let Err(error) = answer_until_failure(&service, &client, &server, &registry_id).await;
             tracing::debug!(endpoint = server.0, %error, "cannot ask Spark for its locks");
+            // Spark logs a stack trace for each call with the wrong protocol.
+            if endpoints
+                .defect(&server.0)
+                .is_some_and(|it| it.code == ErrorCode::SparkUnusable)
+            {
+                sleep(NO_PLUGIN_PAUSE).await;
+            }
         }
         sleep(INTERVAL).await;
     }

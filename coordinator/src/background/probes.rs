@@ -1,4 +1,4 @@
-//! Health of the Spark endpoints and of the disk, for `/actuator/health`. New sessions go only to healthy endpoints.
+//! Health of the Spark endpoints, their metastore and the disk, for `/actuator/health`. New sessions go only to healthy endpoints.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,6 +11,7 @@ use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::spark::{Client, ClientOptions, Endpoint};
 use libra_config::Config;
 use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -59,10 +60,11 @@ impl Probes {
         };
         let ports = probe_ports(endpoints.clone(), port_probe);
         let ports = tokio::spawn(exit_on_panic("port-probe", ports));
-        let contexts = check_contexts(endpoints.clone(), dial);
+        let metastore = Arc::new(MetastoreProbe::default());
+        let contexts = check_contexts(endpoints.clone(), dial, Arc::clone(&metastore));
         let contexts = tokio::spawn(exit_on_panic("spark-probe", contexts));
         Self {
-            health: vec![Arc::new(spark), Arc::new(disk)],
+            health: vec![Arc::new(spark), Arc::new(disk), metastore],
             endpoints,
             _tasks: [ports, contexts].map(AbortOnDropHandle::new),
         }
@@ -89,7 +91,7 @@ impl HealthProbe for SparkProbe {
     }
 
     /// Up if at least one endpoint is up, or if Libra can launch a server when one is needed.
-    fn check(&self) -> ComponentHealth {
+    fn check(&self) -> Option<ComponentHealth> {
         let mut health = ComponentHealth {
             up: self.endpoints.can_launch(),
             ..ComponentHealth::default()
@@ -105,7 +107,39 @@ impl HealthProbe for SparkProbe {
             health.up |= up;
             health = health.with(&name, if up { "UP" } else { "DOWN" });
         }
-        health
+        Some(health)
+    }
+}
+
+/// Shows whether the shared Spark servers can use their remote metastores. Only Spark needs to reach those.
+#[derive(Default)]
+struct MetastoreProbe {
+    /// What each endpoint with such a metastore has reported; an empty text if the metastore works.
+    problems: Mutex<BTreeMap<String, String>>,
+}
+
+impl HealthProbe for MetastoreProbe {
+    fn name(&self) -> &'static str {
+        "metastore"
+    }
+
+    fn check(&self) -> Option<ComponentHealth> {
+        let problems = self.problems.lock();
+        let mut health = ComponentHealth {
+            up: problems.values().all(String::is_empty),
+            ..ComponentHealth::default()
+        };
+        for (name, problem) in &*problems {
+            health = health.with(
+                name,
+                if problem.is_empty() {
+                    "UP"
+                } else {
+                    problem.as_str()
+                },
+            );
+        }
+        (!problems.is_empty()).then_some(health)
     }
 }
 
@@ -138,7 +172,7 @@ async fn probe_port(endpoints: &Endpoints, name: &str, port_probe: PortProbe) {
 }
 
 /// Checks whether the SparkContext runs, on all endpoints that accept connections. Never returns.
-async fn check_contexts(endpoints: Endpoints, dial: Dial) {
+async fn check_contexts(endpoints: Endpoints, dial: Dial, metastore: Arc<MetastoreProbe>) {
     let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
     let mut clock = libra_actors::every(CONTEXT_INTERVAL);
     loop {
@@ -165,6 +199,10 @@ async fn check_contexts(endpoints: Endpoints, dial: Dial) {
         }
         let checks = contexts.iter_mut();
         join_all(checks.map(|(name, check)| check_context(&endpoints, name, check))).await;
+        let reported = contexts
+            .iter()
+            .filter_map(|(name, it)| Some((name.clone(), it.metastore_problem.clone()?)));
+        *metastore.problems.lock() = reported.collect();
     }
 }
 
@@ -172,10 +210,18 @@ async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextChe
     let defect = check.defect().await;
     endpoints.set_catalog(name, check.catalog_id.as_deref());
     if endpoints.set_dead(name, defect.as_ref()) {
-        match defect {
+        match &defect {
             Some(defect) => tracing::warn!(endpoint = name, "{}", defect.describe(name)),
             None => tracing::info!(endpoint = name, up = true, "Spark Connect endpoint"),
         }
+    }
+    if defect.is_some() {
+        check.metastore_problem = None;
+    } else if check.usable_id.is_some()
+        && check.catalog_id.as_ref().is_some_and(|it| !it.is_empty())
+        && let Ok(problem) = check.client.metastore_problem().await
+    {
+        check.metastore_problem = problem;
     }
 }
 
@@ -189,6 +235,8 @@ struct ContextCheck {
     unusable: Option<Defect>,
     /// See [`Client::catalog_id`].
     catalog_id: Option<String>,
+    /// See [`Client::metastore_problem`].
+    metastore_problem: Option<String>,
 }
 
 impl ContextCheck {
@@ -203,16 +251,21 @@ impl ContextCheck {
             usable_id: None,
             unusable: None,
             catalog_id: None,
+            metastore_problem: None,
         })
     }
 
     /// Returns why the endpoint cannot run statements; `None` if it can.
     async fn defect(&mut self) -> Option<Defect> {
-        let Ok(id) = self.client.context_id(CONTEXT_TIMEOUT).await else {
-            self.usable_id = None;
-            let is_silent = self.answered_at.elapsed() > MAX_SILENCE;
-            let silent = is_silent.then(|| Defect::stopped(SILENT));
-            return silent.or_else(|| self.unusable.clone());
+        let id = match self.client.context_id(CONTEXT_TIMEOUT).await {
+            Ok(id) => id,
+            Err(error) => {
+                self.usable_id = None;
+                let is_silent = self.answered_at.elapsed() > MAX_SILENCE;
+                let silent = is_silent.then(|| Defect::stopped(SILENT));
+                let tls = self.client.tls_problem(&error).map(Defect::from);
+                return tls.or(silent).or_else(|| self.unusable.clone());
+            }
         };
         self.answered_at = Instant::now();
         if id.is_none() {
@@ -240,9 +293,9 @@ impl HealthProbe for DiskProbe {
         "disk"
     }
 
-    fn check(&self) -> ComponentHealth {
+    fn check(&self) -> Option<ComponentHealth> {
         let path = self.data_dir.display().to_string();
-        match rustix::fs::statvfs(&self.data_dir) {
+        Some(match rustix::fs::statvfs(&self.data_dir) {
             Ok(stat) => {
                 let free = stat.f_bavail.saturating_mul(stat.f_frsize);
                 let total = stat.f_blocks.saturating_mul(stat.f_frsize);
@@ -259,6 +312,6 @@ impl HealthProbe for DiskProbe {
             Err(error) => ComponentHealth::default()
                 .with("path", path)
                 .with("error", error.to_string()),
-        }
+        })
     }
 }

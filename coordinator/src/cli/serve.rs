@@ -5,11 +5,14 @@ use std::io::{self, Write as _};
 
 use futures::future::{BoxFuture, FutureExt as _};
 use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::spark::Endpoint;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure, shutdown, tell};
 use libra_config::{Authentication, Config, REDACTION_KEY, data_folder};
 use libra_front::tls;
 use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::secrets;
+use libra_proto::types::Address;
+use libra_service::check_audit_file;
 
 use super::arguments::ServeArguments;
 use crate::run::{RunError, run};
@@ -39,7 +42,12 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     let off = libra_proto::safety::from_environment().map_err(|e| Failure::new(EXIT_USAGE, &e))?;
     let options = arguments.config.load_options();
     let loaded = Config::load(options).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
+    let endpoint_warnings = check_endpoints(&loaded.config)?;
+    check_audit(&loaded.config)?;
     if arguments.check {
+        for warning in &endpoint_warnings {
+            tell(&format!("libra: {warning}"));
+        }
         for warning in &loaded.warnings {
             tell(&format!("libra: {warning}"));
         }
@@ -71,6 +79,9 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
         Some(file) => tracing::info!(file = %file.display(), "configuration read"),
         None => tracing::info!("no configuration file: using the defaults"),
     }
+    for warning in &endpoint_warnings {
+        tracing::warn!("{warning}");
+    }
     let started = |_, service| {
         if let Some(reporter) = reporter {
             tokio::spawn(exit_on_panic("boot-reports", reporter.run(service)));
@@ -80,6 +91,53 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     let ended = running.await;
     telemetry.finish().await;
     ended.map_err(|e| Failure::new(exit_code(&e), &e))
+}
+
+/// Parses `spark.remote` as the node will. Returns a warning for each token that crosses the network without TLS, unless
+/// the operator has asked for that.
+fn check_endpoints(config: &Config) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    for remote in &config.spark.remote {
+        let endpoint =
+            Endpoint::parse(remote.reveal()).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
+        let address = endpoint
+            .name()
+            .trim_start_matches("sc://")
+            .parse::<Address>();
+        let is_local = address.is_ok_and(|it| it.is_loopback());
+        if endpoint.has_token()
+            && !endpoint.use_ssl()
+            && !is_local
+            && !remote.reveal().contains(";use_ssl=")
+        {
+            warnings.push(format!(
+                "spark.remote: the token of {endpoint} is sent without TLS. Add `;use_ssl=true` if a proxy with TLS is in front \
+                 of Spark, or `;use_ssl=false` to turn this warning off"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+/// A node must not serve without the audit log that its configuration asks for.
+fn check_audit(config: &Config) -> Result<(), Failure> {
+    let Some(file) = &config.audit.file else {
+        return Ok(());
+    };
+    // The first start creates the data directory.
+    let is_created_later = file
+        .parent()
+        .is_some_and(|it| config.node.data_dir.starts_with(it) && !it.exists());
+    match check_audit_file(file) {
+        Err(error) if !is_created_later => {
+            let message = format!(
+                "libra.audit.file: cannot write `{}`: {error}; allowed: a file in an existing folder, which the node's user may write",
+                file.display()
+            );
+            Err(Failure::new(EXIT_USAGE, &io::Error::other(message)))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Returns a future that completes when this process is asked to stop. If this process has a watchdog, also returns the

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use libra_proto::admin::NodeState;
+use libra_proto::admin::{LockState, NodeState};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use libra_service::BackgroundService;
@@ -32,6 +32,8 @@ pub(super) struct ClusterMetrics {
     left: Gauge,
     lapses: IntCounter,
     endpoint_up: GaugeVec,
+    locks: GaugeVec,
+    component_up: GaugeVec,
 }
 
 /// The values that the metrics take from the registry, all read at one moment.
@@ -113,6 +115,16 @@ impl ClusterMetrics {
                 "libra_spark_endpoint_up",
                 "1 while this node can connect to the Spark Connect endpoint, else 0",
             )?,
+            locks: gauges.by(
+                &["state"],
+                "libra_table_locks",
+                "Locks of tables in the whole cluster by state: waiting, held, publishing, stuck",
+            )?,
+            component_up: gauges.by(
+                &["component"],
+                "libra_health_up",
+                "1 while this component of /actuator/health is up, else 0",
+            )?,
             gauges,
         })
     }
@@ -139,12 +151,33 @@ impl ClusterMetrics {
             let taken = values.taken.get(&endpoint).copied().unwrap_or_default();
             set(&self.taken.with_label_values(&[&endpoint]), taken);
         }
+        for (state, locks) in self.locks_by_state() {
+            set(&self.locks.with_label_values(&[state]), locks);
+        }
+        self.component_up.reset();
+        for (name, health) in self.service.health().components {
+            flag(&self.component_up.with_label_values(&[name]), health.up);
+        }
         if let Some(lease) = self.lease.get() {
             let lease = lease.observe();
             flag(&self.held, lease.held);
             self.left.set(lease.left.as_secs_f64());
             raise(&self.lapses, lease.lapses);
         }
+    }
+
+    fn locks_by_state(&self) -> [(&'static str, u64); 4] {
+        let mut locks = [("waiting", 0), ("held", 0), ("publishing", 0), ("stuck", 0)];
+        for lock in self.service.locks_here() {
+            let place = match lock.state() {
+                _ if lock.is_stuck() => 3,
+                LockState::Waiting | LockState::Unspecified => 0,
+                LockState::Held => 1,
+                LockState::Publishing => 2,
+            };
+            locks[place].1 += 1;
+        }
+        locks
     }
 
     fn nodes_by_state(&self) -> [(&'static str, u64); 4] {

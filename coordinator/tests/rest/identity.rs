@@ -203,7 +203,10 @@ async fn two_administrators_who_revoke_each_others_token_leave_one() {
     assert_eq!(refused.code, ErrorCode::LastAdmin, "{refused}");
     let refused = revoke(left).await.unwrap_err();
     assert_eq!(refused.code, ErrorCode::LastAdmin, "{refused}");
-    assert!(revoke(&carol).await.unwrap(), "she is no administrator");
+    assert!(
+        revoke(&carol).await.unwrap().changed,
+        "she is no administrator"
+    );
     node.stop().await;
 }
 

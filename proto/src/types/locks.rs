@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::admin::{LockState, TableLock};
 use crate::registry::Lock;
 
 /// The feature of a plug-in that takes locks in the registry.
@@ -42,6 +43,8 @@ pub struct LockAnswer {
     pub version_floor: u64,
     /// The folders whose files change now.
     pub changing: BTreeSet<String>,
+    /// The commits whose process has died or stopped answering. Queries of their tables fail.
+    pub abandoned: Vec<AbandonedCommit>,
     /// The REST addresses of all coordinators. Only for batches.
     pub coordinators: Vec<String>,
 }
@@ -54,4 +57,23 @@ pub struct QueuedLock {
     pub ticket: u64,
     /// The operations or batches that come first. Empty = the lock is held.
     pub waits_for: Vec<String>,
+}
+
+/// A commit that its process has begun and not finished. Its table may be half written.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AbandonedCommit {
+    /// The endpoint or the batch that holds the locks.
+    pub owner: String,
+    /// The id of the statement. Empty for a batch or a streaming query.
+    pub job_id: String,
+    /// What it has locked or changed, as in `Lock::name`: tables, partitions, and folders with a trailing slash.
+    pub names: BTreeSet<String>,
+}
+
+impl TableLock {
+    /// Whether the owner has stopped answering during a commit. No timeout frees such a lock.
+    pub fn is_stuck(&self) -> bool {
+        self.owner_is_silent && self.state() == LockState::Publishing
+    }
 }

@@ -3,8 +3,8 @@
 //! A session's *endpoint* is the name under which its statements queue. Mostly it is the id of a shared server.
 
 use crate::registry::{
-    EndpointRecord, PoolRecord, ServerAction, ServerKind, ServerRecord, ServerState, SessionRecord,
-    SessionState,
+    BatchRecord, EndpointRecord, PoolRecord, ServerAction, ServerKind, ServerRecord, ServerState,
+    SessionRecord, SessionState,
 };
 
 /// The server group of all pools that name none.
@@ -46,6 +46,43 @@ pub fn exclusive_endpoint(session: &str) -> String {
 /// The opposite of [`exclusive_endpoint`]. `None` for other endpoints.
 pub fn session_of_endpoint(endpoint: &str) -> Option<&str> {
     endpoint.strip_prefix(EXCLUSIVE_PREFIX)
+}
+
+impl ServerRecord {
+    /// Where an operator finds the process of a launched server: `host 10.0.0.7, driver driver-17`. Empty for a fixed
+    /// server, and before the launch.
+    pub fn location(&self) -> String {
+        let driver = self.driver.as_ref();
+        describe_location(
+            driver.map_or("", |it| &it.host),
+            self.launch.as_ref().map_or("", |it| &it.submission),
+            driver.map_or("", |it| &it.spark_application_id),
+        )
+    }
+}
+
+impl BatchRecord {
+    /// Where an operator finds the driver of the batch. Empty before the launch.
+    pub fn location(&self) -> String {
+        describe_location(
+            "",
+            self.launch.as_ref().map_or("", |it| &it.submission),
+            self.driver.as_ref().map_or("", |it| &it.application_id),
+        )
+    }
+}
+
+fn describe_location(host: &str, driver: &str, application: &str) -> String {
+    let parts = [
+        ("host", host),
+        ("driver", driver),
+        ("Spark application", application),
+    ];
+    let known = parts.iter().filter(|(_, value)| !value.is_empty());
+    let known: Vec<_> = known
+        .map(|(name, value)| format!("{name} {value}"))
+        .collect();
+    known.join(", ")
 }
 
 impl PoolRecord {

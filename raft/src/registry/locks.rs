@@ -1,7 +1,9 @@
 //! Reads the locks of tables: who holds them, who waits, and whose owner has ended.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use libra_proto::registry::{Lock, LockOwner, TableLocks};
-use libra_proto::types::{BatchId, LockAnswer, LockReport, QueuedLock};
+use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport, QueuedLock};
 
 use super::state::Registry;
 
@@ -72,8 +74,47 @@ impl Registry {
                 .locks()
                 .flat_map(|(_, it)| it.changes.clone())
                 .collect(),
+            abandoned: Vec::new(),
             coordinators: Vec::new(),
         })
+    }
+
+    /// The commits that a process has begun, which are abandoned if it is dead.
+    ///
+    /// Some statements announce their changes long before they commit. So an operation counts only if it also publishes
+    /// under a lock with a name.
+    pub fn open_commits(&self, owner: &LockOwner) -> Vec<AbandonedCommit> {
+        let mut by_operation: BTreeMap<&str, Vec<&Lock>> = BTreeMap::new();
+        for lock in owner.locks.iter().filter(|it| it.is_publishing) {
+            by_operation.entry(&lock.operation).or_default().push(lock);
+        }
+        let commit = |locks: Vec<&Lock>| {
+            let named = locks.iter().find(|it| !it.name.is_empty())?;
+            let names = locks
+                .iter()
+                .flat_map(|it| it.changes.iter().chain([&it.name]));
+            Some(AbandonedCommit {
+                owner: owner.server.clone(),
+                job_id: job_of_lock(named)
+                    .map(|it| it.to_string())
+                    .unwrap_or_default(),
+                names: names.filter(|it| !it.is_empty()).cloned().collect(),
+            })
+        };
+        by_operation.into_values().filter_map(commit).collect()
+    }
+
+    /// The number of statements that wait for a lock.
+    pub fn statements_waiting_for_lock(&self) -> usize {
+        let waiting = self
+            .locks()
+            .filter(|(_, it)| self.locks_before(it).next().is_some());
+        let jobs: BTreeSet<JobId> = waiting.filter_map(|(_, it)| job_of_lock(it)).collect();
+        let is_active = |job: &&JobId| {
+            self.statement(**job)
+                .is_some_and(|it| !it.state().has_ended())
+        };
+        jobs.iter().filter(is_active).count()
     }
 
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
@@ -92,6 +133,10 @@ impl Registry {
             batch => owner.locks.is_empty() || batch.is_some_and(|it| it.exit_code.is_some()),
         }
     }
+}
+
+fn job_of_lock(lock: &Lock) -> Option<JobId> {
+    (lock.job != 0).then_some(JobId(lock.job))
 }
 
 fn conflicts(one: &Lock, other: &Lock) -> bool {

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, ControlFlow, Range, RangeBounds};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use libra_proto::raft as disk;
 use openraft::storage::RaftLogStorage;
@@ -15,6 +15,7 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use prost::Message;
+use tokio::time::Instant;
 
 use super::backend::{Batch, StorageBackend};
 use super::codec::{
@@ -31,6 +32,9 @@ use crate::type_config::{Entry, IoFlushed, LogId, LogState, TypeConfig, Vote};
 
 /// The committed index is written to the store each time it has advanced by this many log entries.
 const COMMITTED_INTERVAL: u64 = 256;
+/// It is also written with the first commit after this time. A node that restarts without a quorum applies its log only
+/// up to the stored index, and needs the tokens of the operators who diagnose it.
+const COMMITTED_MAX_AGE: Duration = Duration::from_secs(1);
 
 const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
@@ -50,8 +54,8 @@ struct Inner {
     flusher: Flusher,
     housekeeper: Housekeeper,
     stats: Arc<LogStats>,
-    /// The committed index that was last written to the store; 0 = none since the start.
-    committed: AtomicU64,
+    /// The committed index that was last written to the store, and when. `None` = none since the start.
+    committed: Mutex<Option<(u64, Instant)>>,
 }
 
 /// The content of a log store when it is opened.
@@ -114,7 +118,7 @@ impl LogStore {
                 flusher,
                 housekeeper,
                 stats,
-                committed: AtomicU64::new(0),
+                committed: Mutex::default(),
             }),
         }
     }
@@ -240,11 +244,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // The committed index is not stored after each commit. An older index does no harm: after a restart, the node
         // applies the log up to this index, and the rest when it hears from a leader.
         let index = committed.map_or(0, |id| id.index);
-        let saved = self.inner.committed.load(Ordering::Relaxed);
-        if saved != 0 && (saved..saved + COMMITTED_INTERVAL).contains(&index) {
+        let is_recent = |(saved, at): (u64, Instant)| {
+            saved != 0
+                && (saved..saved + COMMITTED_INTERVAL).contains(&index)
+                && at.elapsed() < COMMITTED_MAX_AGE
+        };
+        if self.inner.committed.lock().is_some_and(is_recent) {
             return Ok(());
         }
-        self.inner.committed.store(index, Ordering::Relaxed);
+        *self.inner.committed.lock() = Some((index, Instant::now()));
         let committed = committed.as_ref().map(log_id_to_disk);
         self.inner.put_meta(COMMITTED, committed.as_ref())
     }

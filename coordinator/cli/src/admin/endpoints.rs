@@ -12,6 +12,7 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
+use super::warned::Warned;
 use crate::output::{Cell, Change, Fields, Page, Printable, Sink, state, watch};
 
 #[derive(Debug, Subcommand)]
@@ -84,7 +85,7 @@ pub(super) async fn endpoints(
             return watch(sink, every.every, "libra admin endpoints list", read).await;
         }
         EndpointsCommand::Promises => {
-            let request = ListPromisesRequest {};
+            let request = ListPromisesRequest::default();
             let promises = call!(client, "list promises", list_promises(request))?.promises;
             return sink.show(&Promises { promises });
         }
@@ -113,8 +114,15 @@ pub(super) async fn endpoints(
             confirm(sure.yes, &action, consequence)?;
             let done = format!("endpoint {name} was removed");
             let request = RemoveEndpointRequest { name, force };
-            call!(client, &action, remove_endpoint(request))?;
-            return sink.show(&Change::new(done, true, ()));
+            let warnings = call!(client, &action, remove_endpoint(request))?.warnings;
+            return sink.show(&Change::new(
+                done,
+                true,
+                Warned {
+                    subject: (),
+                    warnings,
+                },
+            ));
         }
         EndpointsCommand::Set { endpoint, slots } => {
             let done = match slots {

@@ -7,7 +7,7 @@ use libra_proto::admin::{ChangeGroupRequest, Group, ListGroupsRequest, ListGroup
 use super::arguments::WatchArguments;
 use super::client::{Client, call};
 use super::error::AdminError;
-use super::users::Warned;
+use super::warned::Warned;
 use crate::output::{Cell, Change, Page, Printable, Sink, watch};
 
 #[derive(Debug, Subcommand)]

@@ -8,7 +8,7 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
-use crate::output::{Cell, Change, Page, Printable, Sink, state, watch};
+use crate::output::{Cell, Change, Page, Printable, Sink, age, state, watch};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LocksCommand {
@@ -46,7 +46,9 @@ pub(super) async fn locks(
             };
             let changed = call!(client, &action, release_locks(request))?.changed;
             let done = if changed {
-                format!("the locks of {owner} were released; its last write may be incomplete")
+                format!(
+                    "the locks of {owner} were released; its tables may be half written, and queries read them again: check them"
+                )
             } else {
                 format!("{owner} has no locks: nothing was changed")
             };
@@ -56,7 +58,7 @@ pub(super) async fn locks(
 }
 
 impl Printable for ListLocksResponse {
-    fn page(&self, _now: DateTime<Utc>) -> Page {
+    fn page(&self, now: DateTime<Utc>) -> Page {
         let row = |lock: &TableLock| {
             let mode = if lock.exclusive {
                 "exclusive"
@@ -71,6 +73,8 @@ impl Printable for ListLocksResponse {
                 ("OWNER", Cell::key(&lock.owner)),
                 ("ANSWERS", Cell::key(answers)),
                 ("STATEMENT", Cell::key(&lock.job_id)),
+                ("AGE", Cell::number(age(lock.requested_at_ms, now))),
+                ("LOCATION", Cell::text(&lock.owner_location).optional()),
             ]
         };
         Page::default().grid("no locks", self.locks.iter().map(row))

@@ -35,6 +35,7 @@ mod settings;
 mod statements;
 mod tokens;
 mod users;
+mod warned;
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
+use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_proto::admin::{
     AddNodeRequest, ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DrainNodeRequest,
     Member, Node, PromoteNodeRequest, RemoveNodeRequest, Totals, TransferLeadershipRequest,
@@ -387,6 +388,16 @@ impl Printable for ClusterStatusResponse {
         if totals.cleanups > 0 {
             let held = format!("{} held for clean-up", totals.cleanups);
             facts.push(("slots", Cell::text(held).toned(Tone::Warn)));
+        }
+        if totals.waiting_for_lock > 0 {
+            let waiting = format!(
+                "{} of the running statements wait for one",
+                totals.waiting_for_lock
+            );
+            facts.push(("locks", Cell::text(waiting).toned(Tone::Warn)));
+        }
+        if self.checks_tokens_locally {
+            facts.push(("tokens", Cell::text(LOCAL_TOKEN_CHECK).toned(Tone::Warn)));
         }
         if self.state_hash != 0 {
             let hash = format!("{:016x}", self.state_hash);

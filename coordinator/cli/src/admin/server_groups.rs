@@ -348,6 +348,7 @@ fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
         ("RUNNING", Cell::number(server.running)),
         ("WAITING", Cell::number(server.waiting)),
         ("REASON", Cell::text(&server.reason).optional()),
+        ("LOCATION", Cell::text(&server.location).optional()),
     ]
 }
 

@@ -13,6 +13,7 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
+use super::warned::Warned;
 use crate::now_ms;
 use crate::output::{Cell, Change, Page, Printable, Sink, age, utc_time, watch};
 use crate::time::lifetime;
@@ -105,7 +106,11 @@ pub(super) async fn tokens(
         }
         TokensCommand::Revoke { id, sure } => {
             let action = format!("revoke token {id}");
-            confirm(sure.yes, &action, "Requests that use it will be refused.")?;
+            confirm(
+                sure.yes,
+                &action,
+                "Requests that use it will be refused. If it is a user's last token with the role admin, hand over their views first.",
+            )?;
             let request = RevokeTokenRequest { id: id.clone() };
             let response = call!(client, &action, revoke_token(request))?;
             let done = if response.changed {
@@ -113,7 +118,14 @@ pub(super) async fn tokens(
             } else {
                 format!("token {id} had been revoked before")
             };
-            sink.show(&Change::new(done, response.changed, ()))
+            sink.show(&Change::new(
+                done,
+                response.changed,
+                Warned {
+                    subject: (),
+                    warnings: response.warnings,
+                },
+            ))
         }
     }
 }

@@ -6,12 +6,12 @@ use libra_proto::admin::{
     DisableUserRequest, EnableUserRequest, GetUserRequest, GetUserResponse, HandOverRequest,
     HandOverResponse, ListUsersRequest, ListUsersResponse, User, UserWork,
 };
-use serde::Serialize;
 
 use super::arguments::WatchArguments;
 use super::client::{Client, call};
 use super::error::AdminError;
 use super::tokens::{ago, with_tokens};
+use super::warned::Warned;
 use crate::output::{Cell, Change, Page, Printable, Sink, count, utc_time, watch};
 
 #[derive(Debug, Subcommand)]
@@ -148,20 +148,6 @@ async fn hand_over(
         Ok(())
     } else {
         Err(AdminError::Partial { action, failures })
-    }
-}
-
-/// A changed user or group. People only see the warnings.
-#[derive(Serialize)]
-pub(super) struct Warned<T> {
-    #[serde(flatten)]
-    pub(super) subject: T,
-    pub(super) warnings: Vec<String>,
-}
-
-impl<T: Serialize> Printable for Warned<T> {
-    fn page(&self, _now: DateTime<Utc>) -> Page {
-        self.warnings.iter().fold(Page::default(), Page::line)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::admin::{NodeState, Totals};
 
-use super::{Check, Facts, Findings, Severity, listed};
+use super::{Check, Facts, Findings, LOCAL_TOKEN_CHECK, Severity, listed};
 use crate::facts::{NodeFacts, Reply};
 
 /// Warn if clocks differ by more than this, in ms: times in logs are then hard to compare.
@@ -56,7 +56,8 @@ fn quorum(facts: &Facts, findings: &mut Findings) {
                 "only {working} of {all} voters work, but {majority} are needed: the cluster \
                  accepts no requests; missing: node {missing}"
             ),
-            "restart the missing nodes with their own data directories; no stored data is lost",
+            "restart the missing nodes with their own data directories; no stored data is lost. If their disks are \
+             gone for good, see deploy/docs/lost-quorum.md",
         );
     } else if all > 1 && working == majority && working < all {
         add(
@@ -105,6 +106,15 @@ fn leader(facts: &Facts, findings: &mut Findings) {
             "there is no leader: the cluster accepts no requests",
             "an election needs a majority of voters: see the quorum check. If there is a majority, \
              wait a moment, then read the nodes' logs",
+        );
+    }
+    if cluster.checks_tokens_locally {
+        findings.add(
+            Check::Leader,
+            Severity::Note,
+            Some(cluster.node_id),
+            format!("tokens are {LOCAL_TOKEN_CHECK}"),
+            "nothing: until there is a leader, they only open health, metrics, status and doctor",
         );
     }
     let named: BTreeMap<u64, BTreeSet<u64>> = facts

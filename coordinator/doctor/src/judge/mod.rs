@@ -5,6 +5,7 @@
 //! **Invariant:** each finding describes the problem, the affected node, and what to do next.
 
 mod cluster;
+mod components;
 mod default_session;
 mod members;
 mod nodes;
@@ -20,6 +21,10 @@ use serde::Serialize;
 
 use super::facts::Facts;
 
+/// How a node without a leader treats tokens. The text completes "Tokens are …".
+pub const LOCAL_TOKEN_CHECK: &str =
+    "checked against this node's own copy of the registry, which may lack the latest revocations";
+
 /// The checks of `libra admin doctor`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -34,7 +39,7 @@ pub enum Check {
     Lag,
     /// Nodes hold their leases.
     Leases,
-    /// There is room on the disks.
+    /// There is room on the disks, and the audit log can be written.
     Disk,
     /// The disks are fast enough when writes are synced.
     Fsync,
@@ -42,7 +47,7 @@ pub enum Check {
     Clocks,
     /// All nodes run the same version.
     Versions,
-    /// All nodes reach all Spark Connect endpoints.
+    /// All nodes reach all Spark Connect endpoints, and these reach their metastore.
     Spark,
     /// The servers of all server groups can start, take sessions from each other, and end.
     Servers,
@@ -113,6 +118,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         nodes::judge(node, &mut findings);
     }
     spark::judge(facts, &mut findings);
+    components::judge(facts, &mut findings);
     server_groups::judge(facts, &mut findings);
     tables::judge(facts, &mut findings);
     settings::judge(facts, &mut findings);

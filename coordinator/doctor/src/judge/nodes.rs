@@ -71,7 +71,8 @@ fn reachability(node: &NodeFacts, findings: &mut Findings) {
             Severity::Problem,
             id,
             format!("neither this machine nor the other nodes can reach it ({grpc}: {reason})"),
-            "restart it with its own data directory, or read its log; other nodes run its sessions",
+            "restart it with its own data directory, or read its log; while there is a leader, other nodes run its \
+             sessions",
         ),
     }
 }

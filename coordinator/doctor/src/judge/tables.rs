@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::admin::{LockState, PromiseState};
+use libra_proto::admin::{PromiseState, TableLock};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
@@ -51,21 +51,45 @@ fn promises(facts: &Facts, findings: &mut Findings) {
 }
 
 fn stuck_locks(facts: &Facts, findings: &mut Findings) {
-    let mut names: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for lock in &facts.locks {
-        if lock.owner_is_silent && lock.state() == LockState::Publishing {
-            names.entry(&lock.owner).or_default().insert(&lock.name);
-        }
+    let mut by_owner: BTreeMap<(&str, &str), Vec<&TableLock>> = BTreeMap::new();
+    for lock in facts.locks.iter().filter(|it| it.is_stuck()) {
+        by_owner
+            .entry((&lock.owner, &lock.owner_location))
+            .or_default()
+            .push(lock);
     }
-    for (owner, names) in names {
+    for ((owner, location), locks) in by_owner {
+        let names: BTreeSet<&String> = locks.iter().map(|it| &it.name).collect();
+        let jobs = locks
+            .iter()
+            .map(|it| &it.job_id)
+            .filter(|it| !it.is_empty());
+        let jobs: BTreeSet<&String> = jobs.collect();
+        let of_jobs = if jobs.is_empty() {
+            String::new()
+        } else {
+            format!(" of {}", listed(jobs))
+        };
+        // Only a fixed server can come back under its name.
+        let first_step = match location {
+            _ if owner.starts_with("sc://") => {
+                "start that Spark server again. Or make sure that its process has ended".to_owned()
+            }
+            "" => "make sure that its process has ended".to_owned(),
+            _ => format!("make sure that its process has ended ({location})"),
+        };
         findings.add(
             Check::Tables,
             Severity::Problem,
             None,
-            format!("{owner} has stopped answering during a commit, and still locks {}", listed(names)),
             format!(
-                "start that Spark server again. Or make sure that its process has ended, and run: libra admin locks \
-                 release {owner}"
+                "{owner} has stopped answering during a commit{of_jobs}, and still locks {}: writes wait, and queries of \
+                 plain files there fail",
+                listed(names)
+            ),
+            format!(
+                "{first_step}, and run: libra admin locks release {owner}; then repair the table \
+                 (deploy/docs/locks.md)"
             ),
         );
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{Stream, TryStreamExt as _};
 use libra_front::tls::Peer;
 use libra_front::{Access, Failure, Front};
-use libra_service::{Caller, Claims, Credentials, ErrorCode, ServiceError};
+use libra_service::{Caller, Claims, Credentials, ErrorCode, Purpose, ServiceError};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap, MetadataValue};
@@ -72,7 +72,7 @@ impl Call {
     /// Authenticates the caller, and checks its role.
     pub(super) async fn of(
         front: &Front,
-        (operation, role): (&'static str, RequiredRole),
+        (operation, purpose, role): (&'static str, Purpose, RequiredRole),
         limits: CallLimits,
         metadata: &MetadataMap,
         client: Peer,
@@ -92,7 +92,9 @@ impl Call {
             certificate: certificate.clone(),
             resource: None,
         };
-        let access = front.access(operation, &client, credentials).await;
+        let access = front
+            .access_for(purpose, operation, &client, credentials)
+            .await;
         let caller = role.caller(&access);
         let caller = caller.map_err(|error| access.operator_status(error.into()))?;
         Ok(Self {

@@ -8,6 +8,7 @@ use libra_front::tls::Peer;
 use libra_proto::admin::admin_server::Admin;
 use libra_proto::admin::*;
 use libra_proto::types::NodeId;
+use libra_service::Purpose;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::AdminService;
@@ -22,8 +23,21 @@ macro_rules! may_change {
     (reads) => {
         false
     };
+    (diagnoses) => {
+        false
+    };
     (changes) => {
         true
+    };
+}
+
+/// A call that diagnoses is also answered by a node without a leader.
+macro_rules! purpose {
+    (diagnoses) => {
+        Purpose::Diagnosis
+    };
+    ($other:ident) => {
+        Purpose::Work
     };
 }
 
@@ -45,6 +59,7 @@ impl AdminService {
     async fn call<T>(
         &self,
         name: &'static str,
+        purpose: Purpose,
         role: RequiredRole,
         default_timeout: Duration,
         request: &Request<T>,
@@ -54,7 +69,7 @@ impl AdminService {
         let limits = CallLimits::of(metadata, default_timeout);
         Call::of(
             &self.front,
-            (name, role),
+            (name, purpose, role),
             limits,
             metadata,
             client.unwrap_or_default(),
@@ -77,7 +92,7 @@ macro_rules! calls {
                 request: Request<$request>,
             ) -> Result<Response<$response>, Status> {
                 let name = concat!("Admin/", stringify!($name));
-                let call = self.call(name, RequiredRole::$role, DEFAULT_TIMEOUT, &request).await?;
+                let call = self.call(name, purpose!($kind), RequiredRole::$role, DEFAULT_TIMEOUT, &request).await?;
                 let request = request.into_inner();
                 let destination: Option<NodeId> = destination!($place, self, call, request);
                 let work = async {
@@ -105,7 +120,7 @@ calls! {
         leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse;
         here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse;
         node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse;
-        node reads Observer diagnose(DiagnoseRequest) -> DiagnoseResponse;
+        node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse;
         here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
         here reads User get_session(GetSessionRequest) -> GetSessionResponse;
         here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
@@ -128,7 +143,7 @@ calls! {
         here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
         here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;
         here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse;
-        here reads Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
+        here diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
         here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse;
         here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse;
         here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse;
@@ -151,7 +166,7 @@ calls! {
         &self,
         request: Request<ClusterStatusRequest>,
     ) -> Result<Response<ClusterStatusResponse>, Status> {
-        let call = self.call("Admin/cluster_status", RequiredRole::User, DEFAULT_TIMEOUT, &request).await?;
+        let call = self.call("Admin/cluster_status", Purpose::Diagnosis, RequiredRole::User, DEFAULT_TIMEOUT, &request).await?;
         let work = self.cluster_status(&call, request.into_inner());
         Ok(Response::new(call.run(false, work).await?))
     }
@@ -163,7 +178,7 @@ calls! {
         &self,
         request: Request<WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
-        let call = self.call("Admin/watch_events", RequiredRole::Observer, DEFAULT_TIMEOUT, &request).await?;
+        let call = self.call("Admin/watch_events", Purpose::Work, RequiredRole::Observer, DEFAULT_TIMEOUT, &request).await?;
         let work = self.watch_events(call.caller(), request.into_inner());
         let events = call.run(false, work).await?;
         Ok(Response::new(call.stream(events)))
@@ -173,7 +188,7 @@ calls! {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let call = self.call("Admin/backup", RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
+        let call = self.call("Admin/backup", Purpose::Work, RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
         let parts = call.run(false, self.backup(call.caller(), request.into_inner())).await?;
         Ok(Response::new(call.stream(parts)))
     }
@@ -182,7 +197,7 @@ calls! {
         &self,
         request: Request<Streaming<RestoreRequest>>,
     ) -> Result<Response<RestoreResponse>, Status> {
-        let call = self.call("Admin/restore", RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
+        let call = self.call("Admin/restore", Purpose::Work, RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
         let work = Box::pin(self.restore(call.caller(), request.into_inner()));
         Ok(Response::new(call.run(true, work).await?))
     }

@@ -458,16 +458,19 @@ impl AdminService {
         let removing = self
             .service
             .remove_endpoint(caller, &request.name, request.force);
-        removing.await?;
-        Ok(RemoveEndpointResponse {})
+        let warnings = removing.await?;
+        Ok(RemoveEndpointResponse { warnings })
     }
 
     pub(super) async fn list_promises(
         &self,
         caller: &Caller,
-        _: ListPromisesRequest,
+        request: ListPromisesRequest,
     ) -> Result<ListPromisesResponse, Failure> {
-        let promises = self.service.promises(caller).await?;
+        let mut promises = self.service.promises(caller).await?;
+        if request.check_views {
+            promises.extend(self.service.views_at_risk(caller).await?);
+        }
         Ok(ListPromisesResponse { promises })
     }
 

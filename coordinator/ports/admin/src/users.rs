@@ -44,8 +44,7 @@ impl AdminService {
         caller: &Caller,
         request: RevokeTokenRequest,
     ) -> Result<RevokeTokenResponse, Failure> {
-        let changed = self.service.revoke_token(caller, &request.id).await?;
-        Ok(RevokeTokenResponse { changed })
+        Ok(self.service.revoke_token(caller, &request.id).await?)
     }
 
     pub(super) async fn list_users(

@@ -39,7 +39,7 @@ pub use libra_service::name_and_password;
 pub use port_server::PortServer;
 pub use status::Failure;
 
-use libra_service::{Credentials, Limit, Service, ServiceError};
+use libra_service::{Credentials, Limit, Purpose, Service, ServiceError};
 use tls::Peer;
 
 /// Authenticates the requests to all ports of this node. A handle, cheap to clone.
@@ -74,7 +74,22 @@ impl Front {
         peer: &Peer,
         credentials: Credentials<'_>,
     ) -> Access {
-        let sender = self.service.identify(credentials, peer.address).await;
+        self.access_for(Purpose::Work, operation, peer, credentials)
+            .await
+    }
+
+    /// Like [`Self::access`], for a request that may be answered without a leader.
+    pub async fn access_for(
+        &self,
+        purpose: Purpose,
+        operation: impl Into<String>,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+    ) -> Access {
+        let sender = self
+            .service
+            .identify(credentials, peer.address, purpose)
+            .await;
         let sender = sender.and_then(|identity| {
             let holder = || self.service.holder(identity.as_ref());
             peer.count_connection(|| holder().hold(Limit::Connections, 1))?;

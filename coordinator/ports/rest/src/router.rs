@@ -71,6 +71,7 @@ async fn around_api(State(api): State<Api>, request: Request, next: Next) -> Res
 
 async fn around_routes(State(api): State<Api>, request: Request, next: Next) -> Response {
     let next = |request| next.run(request);
+    let next = |request| console::explain_outage(&api, request, next);
     let next = |request| console::pages_to_login(request, next);
     let next = |request| trace::traced(request, next);
     let next = |request| observe::remember_route(request, next);

@@ -14,6 +14,7 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::clock::now_ms;
@@ -24,6 +25,7 @@ use libra_proto::json::rfc3339;
 use libra_proto::registry::BatchRecord;
 use libra_proto::secrets;
 use libra_proto::types::{BatchId, JobId, UserName};
+use rustix::fs::{Access, access};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
@@ -31,7 +33,8 @@ use tokio::time::sleep;
 use crate::audit::redaction::redacted;
 use crate::audit::refusals::Sender;
 use crate::{
-    BackgroundService, Caller, ErrorCode, Identity, Service, ServiceError, StatementSnapshot,
+    BackgroundService, Caller, ComponentHealth, ErrorCode, Identity, Service, ServiceError,
+    StatementSnapshot,
 };
 
 /// The audit log shows at most this many characters of a refused request.
@@ -207,9 +210,44 @@ impl Service {
             let mut file = options.append(true).create(true).mode(0o600).open(file)?;
             file.write_all(text.as_bytes())
         };
-        if let Err(error) = append() {
-            tracing::error!(%error, "cannot write the audit to {}", file.display());
+        let failure = append().err().map(|error| error.to_string());
+        if let Some(error) = &failure {
+            tracing::error!(error, "cannot write the audit to {}", file.display());
         }
+        *self.inner.audit_failure.lock() = failure;
+    }
+
+    /// Down if the file cannot be opened, or if the last line was lost. `None` if there is no audit log.
+    pub(crate) fn audit_health(&self) -> Option<ComponentHealth> {
+        let file = self.inner.options.config.audit.file.as_ref()?;
+        let lost_line = self.inner.audit_failure.lock().clone();
+        let error = check_audit_file(file).err().map(|it| it.to_string());
+        let error = error.or(lost_line.map(|it| format!("the last line was not written: {it}")));
+        let health = ComponentHealth {
+            up: error.is_none(),
+            ..ComponentHealth::default()
+        };
+        let health = health.with("path", file.display().to_string());
+        Some(match error {
+            Some(error) => health.with("error", error),
+            None => health,
+        })
+    }
+}
+
+/// Checks that this process may append to the file, or create it. Changes nothing.
+///
+/// # Errors
+/// When the file is a folder, its folder is missing, or the process may not write there.
+pub fn check_audit_file(file: &Path) -> io::Result<()> {
+    match file.metadata() {
+        Ok(found) if found.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+        Ok(_) => Ok(access(file, Access::WRITE_OK)?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let folder = file.parent().filter(|it| !it.as_os_str().is_empty());
+            Ok(access(folder.unwrap_or(Path::new(".")), Access::WRITE_OK)?)
+        }
+        Err(error) => Err(error),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Authentication: finds the user to whom a credential belongs. All ports use this module.
 //!
 //! **Invariant:** errors do not say why a token is not valid, so guessing reveals nothing. A node accepts tokens only
-//! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge. Ports ask again for
-//! each call, so a change of groups also counts on open connections.
+//! while it knows a leader. Otherwise a token could have been revoked without the node's knowledge. The only exception is
+//! [`Purpose::Diagnosis`]. Ports ask again for each call, so a change of groups also counts on open connections.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -38,6 +38,16 @@ pub struct Credentials<'a> {
     pub resource: Option<&'a str>,
 }
 
+/// What a request wants. This decides whether a node without a leader accepts its credential.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Anything but diagnosis. The node must know a leader.
+    Work,
+    /// Health, metrics and the state of the nodes, which operators need most when the quorum is lost. The node's own copy
+    /// of the registry then decides. The answer must change nothing, and show no statements.
+    Diagnosis,
+}
+
 impl Service {
     /// Finds the sender of a request. `None` if authentication is off: then everybody may do everything.
     ///
@@ -46,16 +56,19 @@ impl Service {
     ///
     /// # Errors
     /// When the credential is missing or not valid, its user is disabled, a password cannot be checked now, or this node
-    /// does not know a leader.
+    /// does not know a leader and `purpose` needs one.
     pub async fn identify(
         &self,
         credentials: Credentials<'_>,
         address: Option<SocketAddr>,
+        purpose: Purpose,
     ) -> Result<Option<Identity>, ServiceError> {
         if !self.requires_authentication() {
             return Ok(None);
         }
-        let identity = self.check_credentials(credentials, address).await?;
+        let identity = self
+            .check_credentials(credentials, address, purpose)
+            .await?;
         if self.view(|it| it.is_disabled(identity.user.as_str())) {
             return Err(ServiceError::disabled(identity.user.as_str()));
         }
@@ -67,6 +80,7 @@ impl Service {
         &self,
         credentials: Credentials<'_>,
         address: Option<SocketAddr>,
+        purpose: Purpose,
     ) -> Result<Identity, ServiceError> {
         let accepts = |method| self.authentication_methods().contains(&method);
         let login = credentials.authorization.and_then(login_of);
@@ -87,7 +101,7 @@ impl Service {
                 )
             });
         };
-        if self.inner.registry.handle.leader().is_none() {
+        if purpose == Purpose::Work && self.leader().is_none() {
             return Err(ServiceError::no_leader(false));
         }
         let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();

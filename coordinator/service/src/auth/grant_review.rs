@@ -148,8 +148,16 @@ impl Review<'_> {
                     "Nothing was revoked. {to} is the owner of {object}. Only ALTER … OWNER TO changes that."
                 ));
             }
-            let sources = self.sources(&grant, &remaining, taken.is_empty());
-            let sources = sources.map(|sources| format!("The right stays, because {sources}."));
+            let whole = self.sources(&grant, &remaining);
+            let whole = whole.map(|sources| format!("The right stays, because {sources}."));
+            let keeps = if whole.is_some() {
+                "keeps"
+            } else {
+                "keeps a part of"
+            };
+            let parts = self.partial_sources(&grant, &remaining, taken.is_empty());
+            let sources =
+                whole.or(parts.map(|it| format!("Narrower grants are not affected: {it}.")));
             if taken.is_empty() {
                 let absent = format!("There is no grant {}.", grant.text());
                 let doubt = self.doubts(&grant).next().map(|doubt| format!("{doubt}."));
@@ -160,7 +168,7 @@ impl Review<'_> {
             } else if let Some(sources) = sources {
                 reviewed.warn(match asked.is_part_of_all {
                     true => format!(
-                        "The grants are revoked, but {to} keeps {}. {sources}",
+                        "The grants are revoked, but {to} {keeps} {}. {sources}",
                         grant.right().label()
                     ),
                     false => format!("The grant {} is revoked. {sources}", grant.text()),
@@ -225,28 +233,35 @@ impl Review<'_> {
         self.granted.iter().copied().filter(is_taken).collect()
     }
 
-    /// Says what gives the right of `revoked` besides that grant; `None` if nothing does. With `of_members`, grants to
-    /// single members of its group count too.
-    fn sources(&self, revoked: &Grant, remaining: &[&Grant], of_members: bool) -> Option<String> {
+    /// Says which grants give the right of `revoked` on single objects inside its object; `None` if none does. With
+    /// `of_members`, grants to single members of its group count too.
+    fn partial_sources(
+        &self,
+        revoked: &Grant,
+        remaining: &[&Grant],
+        of_members: bool,
+    ) -> Option<String> {
+        let gives_part = |it: &Grant| {
+            it.right == revoked.right
+                && if self.principals.includes(it, revoked) {
+                    contains(revoked, it)
+                } else {
+                    of_members && contains(it, revoked) && self.principals.includes(revoked, it)
+                }
+        };
+        let sources = name_grants(remaining, gives_part, "a part of the right");
+        (!sources.is_empty()).then(|| sources.join(", and "))
+    }
+
+    /// Says what gives the whole right of `revoked` besides that grant; `None` if nothing does.
+    fn sources(&self, revoked: &Grant, remaining: &[&Grant]) -> Option<String> {
         let to = &revoked.to;
         let gives = |it: &Grant| {
-            let is_same = it.right == revoked.right;
-            let is_above = contains(it, revoked);
-            if self.principals.includes(it, revoked) {
-                (is_above && (is_same || it.right() == Right::Own))
-                    || (is_same && contains(revoked, it))
-            } else {
-                of_members && is_same && is_above && self.principals.includes(revoked, it)
-            }
+            self.principals.includes(it, revoked)
+                && contains(it, revoked)
+                && (it.right == revoked.right || it.right() == Right::Own)
         };
-        let grants: Vec<&Grant> = remaining.iter().copied().filter(|it| gives(it)).collect();
-        let named = grants.iter().take(MAX_NAMED);
-        let mut sources: Vec<_> = named
-            .map(|it| format!("the grant {} gives it", it.text()))
-            .collect();
-        if grants.len() > MAX_NAMED {
-            sources.push(format!("{} more grants give it", grants.len() - MAX_NAMED));
-        }
+        let mut sources = name_grants(remaining, gives, "it");
         let owned = self
             .owners
             .unwrap_or_default()
@@ -258,6 +273,22 @@ impl Review<'_> {
         }
         (!sources.is_empty()).then(|| sources.join(", and "))
     }
+}
+
+/// Says of the first matching grants that they give `what`, and counts the others.
+fn name_grants(all: &[&Grant], matches: impl Fn(&Grant) -> bool, what: &str) -> Vec<String> {
+    let grants: Vec<&Grant> = all.iter().copied().filter(|it| matches(it)).collect();
+    let named = grants.iter().take(MAX_NAMED);
+    let mut phrases: Vec<_> = named
+        .map(|it| format!("the grant {} gives {what}", it.text()))
+        .collect();
+    if grants.len() > MAX_NAMED {
+        phrases.push(format!(
+            "{} more grants give {what}",
+            grants.len() - MAX_NAMED
+        ));
+    }
+    phrases
 }
 
 /// Whether the object of `outer` is that of `inner`, or contains it. Spark reads a path without a scheme as one of its
@@ -420,6 +451,26 @@ mod tests {
         assert_eq!((all.changes, all.warnings), (granted.to_vec(), Vec::new()));
         let again = review(&[], |it| it.revocation(&both)).unwrap();
         assert!(again.warnings.concat().contains("nothing to revoke"));
+    }
+
+    #[test]
+    fn a_narrower_grant_does_not_keep_a_revoked_right() {
+        for (wide, narrow) in [
+            ("SELECT ON SCHEMA s TO bob", "SELECT ON s.v TO everyone"),
+            (
+                "SELECT ON CATALOG spark_catalog TO bob",
+                "SELECT ON SCHEMA s TO bob",
+            ),
+            ("PATH ON /in TO bob", "PATH ON /in/x TO bob"),
+        ] {
+            let granted = [asked(wide).grant, asked(narrow).grant];
+            let reviewed = review(&granted, |it| it.revocation(&[asked(wide)])).unwrap();
+            let said = reviewed.warnings.concat();
+            assert!(
+                said.contains("gives a part of the right") && !said.contains("stays"),
+                "{said}"
+            );
+        }
     }
 
     #[test]

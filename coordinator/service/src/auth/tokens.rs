@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use libra_config::Authentication;
-use libra_proto::admin::Token;
+use libra_proto::admin::{RevokeTokenResponse, Token};
 use libra_proto::registry::{GroupSource, Members, PutToken, RevokeToken, TokenRecord, command};
 use libra_proto::types::{USERS_LEVEL, UserName};
 use libra_raft::registry::Registry;
@@ -117,13 +117,17 @@ impl Service {
         Ok(tokens)
     }
 
-    /// Revokes a token, and cancels the statements that were submitted with it. Returns whether the token was active
-    /// before. Afterwards no node accepts it.
+    /// Revokes a token, and cancels the statements that were submitted with it. The response says whether the token was
+    /// active before. Afterwards no node accepts it.
     ///
     /// # Errors
     /// When there is no such token, it is the last one for administrators, the caller is no admin, or there is no
     /// leader.
-    pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<bool, ServiceError> {
+    pub async fn revoke_token(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<RevokeTokenResponse, ServiceError> {
         caller.may_administer()?;
         self.catch_up(caller).await?;
         let revoke = RevokeToken {
@@ -131,8 +135,13 @@ impl Service {
             while_valid: self.other_admins(id)?,
             cancels_statements: true,
         };
-        self.change_on_all_nodes(caller, command::Kind::RevokeToken(revoke))
-            .await
+        let user = self.view(|registry| registry.token(id).map(|it| it.user.clone()));
+        let admins = self.admins_among(user.as_slice());
+        let changed = self
+            .change_on_all_nodes(caller, command::Kind::RevokeToken(revoke))
+            .await?;
+        let warnings = self.warnings_about_former_admins(&admins);
+        Ok(RevokeTokenResponse { changed, warnings })
     }
 
     /// Returns the ids of all valid tokens of administrators except `id`. The command that revokes `id` contains this

@@ -28,8 +28,8 @@ impl ComponentHealth {
 pub trait HealthProbe: Send + Sync + 'static {
     /// Name of the component in the response (`spark`, `disk`).
     fn name(&self) -> &'static str;
-    /// Returns the health without waiting. Slow checks run in the background.
-    fn check(&self) -> ComponentHealth;
+    /// Returns the health without waiting. Slow checks run in the background. `None` if there is no such component.
+    fn check(&self) -> Option<ComponentHealth>;
 }
 
 /// Health of all components, by name.
@@ -50,8 +50,9 @@ impl Service {
     pub fn health(&self) -> Health {
         let mut components = BTreeMap::from([("raft", self.raft_health())]);
         for probe in &self.inner.probes {
-            components.insert(probe.name(), probe.check());
+            components.extend(probe.check().map(|it| (probe.name(), it)));
         }
+        components.extend(self.audit_health().map(|it| ("audit", it)));
         Health { components }
     }
 

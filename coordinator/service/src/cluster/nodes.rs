@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::clock::now_ms;
 use libra_actors::lease::{LeaseView, Liveness, NodeLiveness};
+use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_proto::admin::{
     self, ClusterStatusResponse, KeptSlot, Node, NodeRole, NodeState, Totals,
 };
@@ -110,12 +111,19 @@ impl Service {
         let status = self.inner.registry.handle.status();
         let observations = self.observations(&status);
         let from_leader = self.leads();
+        let checks_tokens_locally = status.leader.is_none() && self.requires_authentication();
         let cluster = self.view(|registry| ClusterStatusResponse {
             nodes: self.nodes(registry, &status, &observations, from_leader),
             applied_index: registry.applied_index(),
             feature_level: registry.feature_level(),
             totals: Some(totals(registry)),
-            kept_slots: kept_slots(registry, now_ms()),
+            // A caller whose token could not be confirmed sees no statements.
+            kept_slots: if checks_tokens_locally {
+                Vec::new()
+            } else {
+                kept_slots(registry, now_ms())
+            },
+            checks_tokens_locally,
             ..ClusterStatusResponse::default()
         });
         ClusterStatusResponse {
@@ -264,6 +272,11 @@ impl Service {
             .with("term", status.term)
             .with("appliedIndex", status.applied_index)
             .with("lastLogIndex", status.last_log_index);
+        let health = if status.leader.is_none() && self.requires_authentication() {
+            health.with("tokens", LOCAL_TOKEN_CHECK)
+        } else {
+            health
+        };
         match status.failure {
             Some(failure) => health.with("failure", failure),
             None => health,
@@ -335,6 +348,7 @@ pub(crate) fn totals(registry: &Registry) -> Totals {
         slots_per_endpoint: settings.slots.into(),
         ended: totals.ended,
         cleanups: totals.cleanups,
+        waiting_for_lock: registry.statements_waiting_for_lock() as u64,
     }
 }
 

@@ -4,3 +4,4 @@ pub(crate) mod explain;
 pub(crate) mod hand_over;
 mod reasons;
 pub(crate) mod refusals;
+mod views;

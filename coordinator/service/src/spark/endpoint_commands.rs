@@ -115,6 +115,7 @@ impl Service {
     }
 
     /// Removes an endpoint. If the endpoint has live sessions, `force` is necessary, and these sessions fail.
+    /// Returns warnings about the locks that it keeps.
     ///
     /// # Errors
     /// When there is no such endpoint, it is the last one, it has live sessions and `force` is false, or there is no
@@ -124,7 +125,7 @@ impl Service {
         caller: &Caller,
         name: &str,
         force: bool,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<Vec<String>, ServiceError> {
         caller.may_administer()?;
         self.seed_endpoints(caller).await?;
         let name = self.recorded_endpoint(name)?.name;
@@ -135,8 +136,12 @@ impl Service {
                 "a fixed server; a launched one ends when you drain it",
             ));
         }
-        let remove = command::Kind::RemoveEndpoint(RemoveEndpoint { name, force });
-        self.propose(caller, remove).await.map(drop)
+        let remove = command::Kind::RemoveEndpoint(RemoveEndpoint {
+            name: name.clone(),
+            force,
+        });
+        self.propose(caller, remove).await?;
+        Ok(Vec::from_iter(self.warning_about_locks(&name)))
     }
 
     /// Copies the endpoints in this node's configuration file to the registry, if the registry has no endpoints. Must

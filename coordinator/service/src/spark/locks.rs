@@ -1,9 +1,12 @@
 //! Use cases: Spark takes the locks of tables, and operators list and free them.
 
+use std::collections::BTreeSet;
+
 use libra_proto::admin::{LockState, TableLock};
 use libra_proto::registry::{FreeLocks, Lock, LockOwner, SyncLocks, command};
-use libra_proto::types::{JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
+use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
 use libra_raft::registry::Registry;
+use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{BackgroundService, Caller, Service, ServiceError};
@@ -37,7 +40,56 @@ impl Service {
                 .await?;
         }
         let answer = self.view(|registry| registry.lock_answer(&process, report));
-        answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))
+        let answer =
+            answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))?;
+        Ok(LockAnswer {
+            abandoned: self.abandoned_commits(&process),
+            ..answer
+        })
+    }
+
+    /// The commits of other processes that are silent, or whose port is closed. A closed port is no proof of death, and
+    /// frees no lock. But it is reason enough to keep queries from half of a table.
+    fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
+        let (now_ms, refusing) = (self.now_ms(), self.options().endpoints.refusing());
+        self.view(|registry| {
+            let others = registry
+                .lock_owners()
+                .filter(|it| it.process != asking_process);
+            let lost = others.filter(|it| is_silent(it, now_ms) || refusing.contains(&it.server));
+            lost.flat_map(|it| registry.open_commits(it)).collect()
+        })
+    }
+
+    /// Says which locks of an endpoint stay although it is removed. `None` if it publishes under none.
+    pub(crate) fn warning_about_locks(&self, server: &str) -> Option<String> {
+        let names: BTreeSet<String> = self.view(|registry| {
+            let held = registry
+                .locks()
+                .filter(|(owner, lock)| owner.server == server && lock.is_publishing);
+            held.map(|(_, lock)| lock.name.clone())
+                .filter(|it| !it.is_empty())
+                .collect()
+        });
+        (!names.is_empty()).then(|| {
+            format!(
+                "{server} is in a commit, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
+                Vec::from_iter(names).join(", ")
+            )
+        })
+    }
+
+    /// All locks with a name in this node's copy of the registry, the oldest first.
+    fn locks_here(&self) -> Vec<TableLock> {
+        // Without a leader no owner can renew its locks, so silence says nothing about it.
+        let now_ms = self.leader().map(|_| self.now_ms());
+        self.view(|registry| {
+            let mut locks: Vec<_> = registry.locks().collect();
+            locks.retain(|(_, lock)| !lock.name.is_empty());
+            locks.sort_by_key(|(_, lock)| lock.ticket);
+            let shown = |(owner, lock)| shown(registry, owner, lock, now_ms);
+            locks.into_iter().map(shown).collect()
+        })
     }
 
     /// Returns all locks of tables, the oldest first.
@@ -47,14 +99,7 @@ impl Service {
     pub async fn locks(&self, caller: &Caller) -> Result<Vec<TableLock>, ServiceError> {
         caller.may_observe()?;
         self.catch_up(caller).await?;
-        let now_ms = self.now_ms();
-        Ok(self.view(|registry| {
-            let mut locks: Vec<_> = registry.locks().collect();
-            locks.retain(|(_, lock)| !lock.name.is_empty());
-            locks.sort_by_key(|(_, lock)| lock.ticket);
-            let shown = |(owner, lock)| shown(registry, owner, lock, now_ms);
-            locks.into_iter().map(shown).collect()
-        }))
+        Ok(self.locks_here())
     }
 
     /// Frees the locks of an endpoint or a batch whose process has died. Returns whether it had some.
@@ -79,12 +124,27 @@ impl Service {
         }
         for owner in &silent {
             self.propose(caller, free_command(owner, None)).await?;
+            let names = owner
+                .locks
+                .iter()
+                .map(|it| &it.name)
+                .filter(|it| !it.is_empty());
+            let fields = [
+                ("owner", json!(server)),
+                ("locks", json!(Vec::from_iter(names))),
+            ];
+            self.audit_action(caller, "locks-released", fields);
         }
         Ok(!silent.is_empty())
     }
 }
 
 impl BackgroundService {
+    /// All locks of tables, from this node's copy of the registry.
+    pub fn locks_here(&self) -> Vec<TableLock> {
+        self.0.locks_here()
+    }
+
     /// Commits the locks that a Spark server has reported, and returns the answer for it.
     ///
     /// # Errors
@@ -112,9 +172,16 @@ impl BackgroundService {
             .await?;
         if !owner.locks.is_empty() {
             let has_ended = silent_since.is_none();
+            let commits = self.view(|registry| registry.open_commits(owner));
+            let names = commits
+                .into_iter()
+                .filter(|_| has_ended)
+                .flat_map(|it| it.names);
+            let half_written = Vec::from_iter(names).join(", ");
             tracing::warn!(
                 owner = owner.server,
                 has_ended,
+                half_written,
                 "Spark has lost locks of tables"
             );
         }
@@ -147,20 +214,22 @@ fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
     u128::from(now_ms.saturating_sub(owner.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
 }
 
-fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: u64) -> TableLock {
+fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
     let state = match registry.locks_before(lock).next() {
         Some(_) => LockState::Waiting,
         None if lock.is_publishing => LockState::Publishing,
         None => LockState::Held,
     };
-    let jobs = registry.jobs_of_operations(std::slice::from_ref(&lock.operation));
+    let job = (lock.job != 0).then_some(JobId(lock.job));
     TableLock {
         name: lock.name.clone(),
         exclusive: lock.is_exclusive,
         state: state.into(),
         owner: owner.server.clone(),
-        job_id: jobs.first().map(JobId::to_string).unwrap_or_default(),
-        owner_is_silent: is_silent(owner, now_ms),
+        job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
+        owner_is_silent: now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
+        requested_at_ms: lock.requested_at_ms,
+        owner_location: owner.location.clone(),
     }
 }
 

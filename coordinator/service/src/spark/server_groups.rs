@@ -1,6 +1,6 @@
 //! Use cases: read and change server groups.
 //!
-//! **Invariant:** an answer contains nothing of a server's launch or driver, which have tokens, and no secret of a setting.
+//! **Invariant:** an answer contains no token of a server's launch or driver, and no secret of a setting.
 
 use std::collections::BTreeSet;
 
@@ -402,6 +402,7 @@ impl Reader<'_> {
             outdated: record.outdated_reason.clone(),
             waits_for: redact(waits_for.unwrap_or_default()).into_owned(),
             unreachable: !record.is_ending() && self.endpoints.is_up(&endpoint) == Some(false),
+            location: record.location(),
             pinned_by: blocked_sessions(registry, self.config, &endpoint),
         }
     }

@@ -40,6 +40,12 @@ impl Service {
         }
         let mut outcome = self.set_disabled(caller, name, true).await?;
         outcome.stopped = outcome.changed.then_some(work);
+        if !self.admins_among(&[name.to_owned()]).is_empty() {
+            outcome.warnings.push(format!(
+                "The views of {name} still have an administrator's rights. Hand them over before that role ends with a token or a \
+                 group: libra admin users hand-over {name} --to USER"
+            ));
+        }
         if !self.requires_authentication() {
             outcome
                 .warnings

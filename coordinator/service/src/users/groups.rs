@@ -147,10 +147,14 @@ impl Service {
             forget_external,
             ..change
         };
-        let outcome = self
+        let admins = self.admins_among(users);
+        let mut outcome = self
             .commit_members(caller, change, Vec::from_iter(warning))
             .await?;
         if staying.is_empty() {
+            outcome
+                .warnings
+                .extend(self.warnings_about_former_admins(&admins));
             return Ok(outcome);
         }
         let sentences = staying.iter().map(|(user, source)| {

@@ -113,11 +113,12 @@ impl Step<'_> {
         let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
         let written = written_of(statement, &end);
+        let error = end.error.map(|it| self.with_open_commit(job, it));
         self.registry.update_statement(job, |statement| {
             statement.set_state(end.state);
             statement.set_written(written);
             statement.result = end.result.map(with_own_buffer);
-            statement.error = end.error;
+            statement.error = error;
             statement.completed_at_ms = now;
             statement.ended_on_node = owner;
             statement.waits_again = false;

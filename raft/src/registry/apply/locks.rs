@@ -3,8 +3,10 @@
 //! **Invariant:** silence never frees a lock under which its owner publishes. Every end of a lock raises the versions
 //! of the folders that it has changed.
 
-use libra_proto::registry::{FolderVersions, FreeLocks, Lock, LockOwner, SyncLocks};
-use libra_proto::types::TABLE_LOCKS_LEVEL;
+use libra_proto::registry::{
+    FolderVersions, FreeLocks, Lock, LockOwner, StatementError, SyncLocks,
+};
+use libra_proto::types::{BatchId, ErrorClass, JobId, TABLE_LOCKS_LEVEL};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -14,6 +16,8 @@ use super::{Outcome, Step, done, malformed};
 const MAX_FOLDERS: usize = 4_096;
 /// A batch runs a user's code, which could invent processes.
 const MAX_PROCESSES_PER_SERVER: usize = 64;
+/// A commit can change thousands of partitions outside of its table's folder.
+const MAX_NAMES_IN_ERROR: usize = 5;
 
 impl Step<'_> {
     /// Gives the registry its id, once it has reached the feature level of locks.
@@ -35,6 +39,12 @@ impl Step<'_> {
     pub(super) fn sync_locks(&mut self, command: &SyncLocks) -> Outcome {
         self.check_level(TABLE_LOCKS_LEVEL)?;
         let reported = command.owner.as_ref().ok_or_else(|| malformed("owner"))?;
+        let location = self.location_of(reported);
+        let jobs: Vec<u64> = reported
+            .locks
+            .iter()
+            .map(|it| self.job_of(reported, it))
+            .collect();
         let records = &mut self.registry.records;
         let owners = &mut records.lock_owners;
         let of_server = owners.values().filter(|it| it.server == reported.server);
@@ -46,9 +56,10 @@ impl Step<'_> {
             _ => {}
         }
         let versions = records.folder_versions.get_or_insert_default();
-        let mut before = owners.remove(&reported.process).unwrap_or_default().locks;
+        let earlier = owners.remove(&reported.process).unwrap_or_default();
+        let mut before = earlier.locks;
         let mut locks = Vec::new();
-        for lock in &reported.locks {
+        for (lock, job) in reported.locks.iter().zip(jobs) {
             let is_same = |it: &Lock| it.id == lock.id && [0, it.ticket].contains(&lock.ticket);
             if let Some(position) = before.iter().position(is_same) {
                 let mut known = before.swap_remove(position);
@@ -59,6 +70,8 @@ impl Step<'_> {
                 let ticket = versions.last_ticket;
                 locks.push(Lock {
                     ticket,
+                    job,
+                    requested_at_ms: self.now,
                     ..lock.clone()
                 });
             }
@@ -68,10 +81,52 @@ impl Step<'_> {
         let owner = LockOwner {
             locks,
             heard_at_ms: self.now,
+            location: location.unwrap_or(earlier.location),
             ..reported.clone()
         };
         owners.insert(owner.process.clone(), owner);
         Ok(done(true))
+    }
+
+    /// `None` for a fixed server, and if the record of the server or batch is gone.
+    fn location_of(&self, owner: &LockOwner) -> Option<String> {
+        match owner.server.parse::<BatchId>() {
+            Ok(batch) => Some(self.registry.batch(batch)?.location()),
+            Err(_) => Some(self.registry.server(&owner.application_id)?.location()),
+        }
+    }
+
+    /// The statement that asks for a lock; 0 if there is none, or the lock is held already.
+    fn job_of(&self, owner: &LockOwner, lock: &Lock) -> u64 {
+        // A batch runs a user's code, which could name the operation of another user.
+        if lock.ticket != 0 || lock.operation.is_empty() || owner.server.parse::<BatchId>().is_ok()
+        {
+            return 0;
+        }
+        let jobs = self
+            .registry
+            .jobs_of_operations(std::slice::from_ref(&lock.operation));
+        jobs.first().map_or(0, |job| job.0)
+    }
+
+    /// Adds the tables that a statement was committing to, and the owner of their locks, to the error of a statement
+    /// whose outcome is unknown.
+    pub(super) fn with_open_commit(&self, job: JobId, mut error: StatementError) -> StatementError {
+        if error.error_class != ErrorClass::OutcomeUnknown.name() {
+            return error;
+        }
+        let owners = self.registry.lock_owners();
+        let mut commits = owners.flat_map(|it| self.registry.open_commits(it));
+        if let Some(commit) = commits.find(|it| it.job_id == job.to_string()) {
+            let names = Vec::from_iter(commit.names.into_iter().take(MAX_NAMES_IN_ERROR));
+            error.message = format!(
+                "{}. It had begun to commit to {}, so a table of plain files may be half written. {} had the lock at that time: see `libra admin locks list`",
+                error.message.trim_end_matches('.'),
+                names.join(" and "),
+                commit.owner
+            );
+        }
+        error
     }
 
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {

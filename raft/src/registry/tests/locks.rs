@@ -2,11 +2,12 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    FreeLocks, Lock, LockOwner, Mode, RaiseFeatureLevel, RejectionCode, SyncLocks,
+    Finish, FreeLocks, Lock, LockOwner, Mode, RaiseFeatureLevel, RejectionCode, StatementState,
+    SyncLocks,
 };
 use libra_proto::types::{LockAnswer, LockReport, TABLE_LOCKS_LEVEL};
 
-use super::bench::Bench;
+use super::bench::{Bench, error, finish};
 use crate::registry::Registry;
 
 fn bench() -> Bench {
@@ -173,4 +174,41 @@ fn an_application_that_was_only_given_up_keeps_its_lock() {
     bench.now += 60_000;
     bench.done(sync("other", 1, []));
     assert!(!bench.registry.is_gone(&owner));
+}
+
+#[test]
+fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
+    let mut bench = Bench::with_open_session(1);
+    let level = TABLE_LOCKS_LEVEL;
+    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
+    let statement = bench.run("write");
+    let of_statement = |id, lock| Lock {
+        id,
+        operation: statement.operation_id.clone(),
+        ..lock
+    };
+    let commits = |bench: &Bench| {
+        bench
+            .registry
+            .open_commits(bench.registry.lock_owner("a").unwrap())
+    };
+    // Hive's INSERT and CREATE TABLE AS announce their folder before their first task.
+    let announced = of_statement(2, change(vec!["t/".to_owned()]));
+    bench.done(sync(
+        "a",
+        1,
+        [of_statement(1, lock("t", true)), announced.clone()],
+    ));
+    assert_eq!(commits(&bench), []);
+
+    bench.done(sync("a", 2, [of_statement(1, publishing()), announced]));
+    bench.done(Kind::Finish(Finish {
+        error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+        ..finish(statement.job, 1, StatementState::Failed)
+    }));
+    let commit = commits(&bench).remove(0);
+    assert_eq!(commit.job_id, format!("job-{}", statement.job));
+    assert_eq!(Vec::from_iter(commit.names), ["t", "t/"]);
+    let error = bench.statement(statement.job).error.as_ref().unwrap();
+    assert!(error.message.contains("commit to t and t/"), "{error:?}");
 }

@@ -1,5 +1,7 @@
 //! Two Spark servers that have the same tables.
 
+mod dead_writer;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;

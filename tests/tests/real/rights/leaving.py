@@ -168,13 +168,32 @@ def leaves(clients):
 def ben_gets_her_tables():
     # This needs the cores that her sleeping tasks had.
     assert rest("bob")("SELECT people + 1 FROM head_count") == [(4,)]
-    fails(lambda: rest("ben")("DROP TABLE notes"), DENIED)
+    assert "Ask the owner" not in fails(lambda: rest("ben")("DROP TABLE notes"), DENIED, "Ask an administrator")
+    assert "ann is disabled, and still owns spark_catalog.default.head_count" in doctor()
     output = shell("libra admin users hand-over ann --to ben")
     print(output)
     assert "notes" in output and "head_count" in output
     rest("ben")("DROP TABLE notes")
     assert rest("bob")("SELECT * FROM head_count") == [(3,)]
     assert call("admin", "POST", "users/ann/hand-over", {"to": "ben"}) == {"objects": [], "warnings": [], "failures": []}
+
+
+def doctor():
+    return shell("libra admin doctor || true")
+
+
+def an_administrator_leaves():
+    add_user("carol", "--role admin")
+    rest("carol")("CREATE VIEW carols AS SELECT count(*) AS people FROM salaries")
+    rest("carol")("GRANT SELECT ON carols TO bob")
+    assert "hand-over carol" in shell("libra admin users disable carol")
+    assert rest("bob")("SELECT * FROM carols") == [(3,)]
+    assert "carol is no administrator any more" in shell(f"libra admin tokens revoke {TOKENS['carol'].split('_')[1]} --yes")
+    fails(lambda: rest("bob")("SELECT * FROM carols"), DENIED)
+    assert "carol is no administrator any more, and still owns spark_catalog.default.carols" in doctor()
+    rest("admin")("ALTER VIEW carols OWNER TO ben")
+    assert rest("bob")("SELECT * FROM carols") == [(3,)]
+    assert "still owns" not in doctor()
 
 
 for team in ("sales", "hr"):
@@ -193,6 +212,7 @@ try:
     changes_her_team(CLIENTS)
     leaves(CLIENTS)
     ben_gets_her_tables()
+    an_administrator_leaves()
 except Exception:
     traceback.print_exc()
     status = 1

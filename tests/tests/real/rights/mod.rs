@@ -69,7 +69,7 @@ async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
         .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "100");
     let spark = spark.start().await?;
-    let node = Libra::on(&format!("{}/;token=sesame;use_ssl=false", spark.endpoint()));
+    let node = Libra::on(&format!("{}/;token=sesame", spark.endpoint()));
     let (node, tokens) =
         run_with_rights(node, "real/rights/owners.py", &["spark_catalog:parquet"]).await?;
     run_users(

@@ -1,7 +1,7 @@
-//! What `libra admin doctor` says about settings, and about a Spark server that Libra cannot use.
+//! What `libra admin doctor` says about settings, the audit log, and a Spark server that Libra cannot use.
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Libra, Statement, Submit, until, until_some};
+use libra_tests::harness::{Libra, Statement, Submit, libra, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, succeeded};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
@@ -89,6 +89,83 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
     stub.configure(|settings| settings.is_spark_3 = true);
     until("doctor to say it again", TIME_LIMIT, || async {
         Ok(doctor(&node).await?.contains(WHY))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    let temporary = tempfile::tempdir()?;
+    let folder = temporary.path().join("logs");
+    let file = folder.join("audit.log");
+    let setting = format!("libra.audit.file={}", file.display());
+    let refused = libra(&["serve", "--check", "--set", &setting])
+        .await?
+        .expect(2)?;
+    ensure!(refused.err.contains("libra.audit.file"), "{refused:?}");
+    let builder = || Libra::on(&stub.connection_string()).set("libra.audit.file", file.display());
+    let refused = builder().start().await.err().context("it has started")?;
+    ensure!(
+        format!("{refused:#}").contains("libra.audit.file"),
+        "{refused:#}"
+    );
+
+    std::fs::create_dir(&folder)?;
+    let node = builder().start().await?;
+    ensure!(!doctor(&node).await?.contains("audit"));
+    std::fs::rename(&folder, temporary.path().join("moved"))?;
+    let said = doctor(&node).await?;
+    ensure!(said.contains("cannot write its audit log"), "{said}");
+    node.api.get("/actuator/health").await?.expect(&[503])?;
+    let metrics = node
+        .api
+        .get_as("/actuator/prometheus", "text/plain")
+        .await?
+        .text();
+    ensure!(metrics.contains(r#"libra_health_up{component="audit"} 0"#));
+
+    std::fs::create_dir(&folder)?;
+    succeeded(
+        &node
+            .api
+            .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
+            .await?,
+    )?;
+    until("doctor to be content", TIME_LIMIT, || async {
+        Ok(!doctor(&node).await?.contains("audit"))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_needs_no_tls_and_doctor_names_tls_that_spark_lacks() -> Result<()> {
+    for (parameters, code, words) in [
+        ("token=t", 0, "sent without TLS"),
+        ("token=t;use_ssl=false", 0, "is valid"),
+        ("use_ssl=maybe", 2, "`true` or `false`"),
+    ] {
+        let remote = format!("spark.remote=sc://spark:15002/;{parameters}");
+        let checked = libra(&["serve", "--check", "--set", &remote])
+            .await?
+            .expect(code)?;
+        ensure!(checked.err.contains(words), "{checked:?}");
+        ensure!(
+            checked.err.contains("TLS") == words.contains("TLS"),
+            "{checked:?}"
+        );
+    }
+    let stub = StubSpark::start(Settings::default()).await?;
+    let node = Libra::on(&format!(
+        "{}/;token=t;use_ssl=true",
+        stub.connection_string()
+    ))
+    .start()
+    .await?;
+    until("doctor to name the cause", TIME_LIMIT, || async {
+        Ok(doctor(&node)
+            .await?
+            .contains("Libra connects with TLS, but the port has none"))
     })
     .await
 }

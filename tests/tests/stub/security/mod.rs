@@ -2,6 +2,7 @@
 //! the first token of a cluster, and revoked tokens. The module `ports` has a table of all operations.
 
 mod ldap;
+mod lost_quorum;
 mod ports;
 mod thrift;
 mod users;

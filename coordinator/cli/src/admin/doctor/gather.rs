@@ -57,7 +57,8 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
         }
     });
     let nodes = join_all(reply).await;
-    let (request, mut locks) = (ListPromisesRequest {}, Vec::new());
+    let check_views = cluster.leader != 0;
+    let (request, mut locks) = (ListPromisesRequest { check_views }, Vec::new());
     let promises = match call!(client, ACTION, list_promises(request)) {
         Ok(response) => response.promises,
         Err(error) => vec![Promise {

@@ -8,8 +8,8 @@ mod spark;
 use clap::ValueEnum;
 use libra_proto::admin::{
     Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis,
-    FsyncDiagnosis, LeaseDiagnosis, Node, NodeRole, NodeState, PluginState, RaftDiagnosis,
-    Reachable, SettingDiagnosis, Totals,
+    FsyncDiagnosis, LeaseDiagnosis, LockState, Node, NodeRole, NodeState, PluginState,
+    RaftDiagnosis, Reachable, SettingDiagnosis, TableLock, Totals,
 };
 
 use super::{Check, Facts, Severity, judge, listed};
@@ -219,6 +219,34 @@ fn the_worst_is_said_first() {
     make_unreachable(&mut facts, 3);
     let severities: Vec<_> = judge(&facts).iter().map(|it| it.severity).collect();
     assert!(severities.is_sorted_by(|a, b| a >= b), "{severities:?}");
+}
+
+#[test]
+fn the_advice_for_a_stuck_lock_fits_its_owner() {
+    for (owner, location, advice) in [
+        ("sc://spark:15002", "", "start that Spark server again"),
+        (
+            "default-4",
+            "host 10.0.0.7",
+            "make sure that its process has ended (host 10.0.0.7)",
+        ),
+        (
+            "batch-3",
+            "",
+            "make sure that its process has ended, and run",
+        ),
+    ] {
+        let mut facts = healthy(3);
+        facts.locks.push(TableLock {
+            owner: owner.to_owned(),
+            owner_location: location.to_owned(),
+            owner_is_silent: true,
+            state: LockState::Publishing.into(),
+            ..TableLock::default()
+        });
+        let next = judge(&facts).remove(0).next;
+        assert!(next.starts_with(advice), "{next}");
+    }
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Cases for Spark and settings.
 
 use libra_proto::admin::{
-    KeptSlot, LockState, PluginState, Promise, PromiseState, Reachable, TableLock, TaskReaper,
+    ComponentDiagnosis, KeptSlot, LockState, PluginState, Promise, PromiseState, Reachable,
+    TableLock, TaskReaper,
 };
 
 use super::{Row, change_all, endpoint, last_diagnosis};
@@ -41,6 +42,27 @@ pub(super) const ROWS: &[Row] = &[
             Problem,
             None,
             "b has stopped answering during a commit",
+        )],
+    ),
+    (
+        "all nodes hear that the metastore of one server is down",
+        |facts| {
+            let details = [("a", r#""UP""#), ("b", r#""no connection""#)];
+            change_all(facts, |diagnosis| {
+                diagnosis.components.push(ComponentDiagnosis {
+                    name: "metastore".to_owned(),
+                    up: false,
+                    details: details
+                        .map(|(server, state)| (server.to_owned(), state.to_owned()))
+                        .into(),
+                });
+            });
+        },
+        &[(
+            Spark,
+            Problem,
+            None,
+            "the metastore of b is down, so statements on its tables fail: no connection",
         )],
     ),
     (

@@ -85,7 +85,12 @@ pub(crate) async fn health(
 ) -> Response {
     let health = api.service().health();
     // The status is public. The components need a valid credential.
-    let is_known = credentials.access(&api).await.caller().is_ok();
+    let is_known = credentials
+        .for_diagnosis()
+        .access(&api)
+        .await
+        .caller()
+        .is_ok();
     let components = health.components.iter().filter(|_| is_known);
     let components = components.map(|(name, health)| (*name, health.clone().into()));
     let view = HealthView {

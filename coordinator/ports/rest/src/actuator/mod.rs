@@ -12,6 +12,7 @@ use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
+use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_service::ServiceError;
 use prometheus::TextEncoder;
 use serde_json::json;
@@ -85,7 +86,7 @@ async fn may_measure(api: &Api, credentials: &RequestCredentials) -> Result<(), 
     if api.service().options().config.security.open_metrics {
         return Ok(());
     }
-    let access = credentials.access(api).await;
+    let access = credentials.for_diagnosis().access(api).await;
     let may_observe = access.caller().and_then(|caller| caller.may_observe());
     Ok(may_observe.inspect_err(|error| access.record_error(error))?)
 }
@@ -107,7 +108,11 @@ pub(crate) async fn prometheus_text(
     query.finish()?;
     api.metrics().refresh(api.service().node_load());
     let text = TextEncoder::new().encode_to_string(&api.metrics().registry().gather());
-    let text = text.map_err(ServiceError::internal)?;
+    let mut text = text.map_err(ServiceError::internal)?;
+    let service = api.service();
+    if service.leader().is_none() && service.requires_authentication() {
+        text.push_str(&format!("# Tokens are {LOCAL_TOKEN_CHECK}.\n"));
+    }
     let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     let response = ([(header::CONTENT_TYPE, kind)], text).into_response();
     Ok(mark_stale(&api, response))

@@ -190,6 +190,8 @@ async function show(place, response) {
   if (!response.ok) {
     if (!find('.problem')) notCurrent(find('.problem p', page)?.textContent ?? response.statusText);
     if (response.status === 503) lost();
+    // A node without a leader says which nodes are missing.
+    if (find('#banner p', page)) renew(find('#banner'), find('#banner', page));
     return false;
   }
   // An error page has no frame.

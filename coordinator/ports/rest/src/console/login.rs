@@ -152,7 +152,13 @@ async fn log_in(
         LoginForm::Password { name, password } => (password_as_token(&name, &password), "password"),
     };
     let authorization = format!("Bearer {token}");
-    let access = credentials.access_with(&api, Some(authorization.as_bytes()));
+    // Without a leader, a login only stores the token in the browser. Each page checks it again.
+    let checked = if by == "token" {
+        credentials.for_diagnosis()
+    } else {
+        credentials.clone()
+    };
+    let access = checked.access_with(&api, Some(authorization.as_bytes()));
     let caller = access.await.caller();
     let identity = caller.as_ref().ok().and_then(|it| it.identity().cloned());
     Ok(match (caller, identity) {

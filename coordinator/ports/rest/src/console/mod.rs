@@ -14,7 +14,9 @@ mod groups;
 mod listing;
 mod live;
 mod load;
+mod locks;
 mod login;
+mod outage;
 mod overview;
 mod page;
 mod parts;
@@ -43,6 +45,7 @@ use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 
 pub(crate) use login::pages_to_login;
+pub(crate) use outage::explain_outage;
 pub(crate) use parts::waiting;
 pub(crate) use problems::as_pages;
 
@@ -84,6 +87,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/table", get(table::show))
         .route("/servers", get(servers::show))
         .route("/spark", get(spark::show))
+        .route("/locks/release", post(locks::release))
         .route("/usage", get(usage::show))
         .route("/usage.csv", get(usage::csv))
         .route("/settings", get(settings::show).post(settings::change))

@@ -147,6 +147,7 @@ fn numbers(totals: &Totals, with_slot: u64, without_core: u64, nodes: &[Node]) -
         div { dt { "Waiting" } dd {
             (totals.queued)
             @if without_core > 0 { span.muted { " and " (without_core) " for a core" } }
+            @if totals.waiting_for_lock > 0 { span.muted { " and " (totals.waiting_for_lock) " for a lock" } }
         } }
         div title={ "The limit is the setting " (totals.session_setting()) } {
             dt { @if totals.shared { "Sessions of clients" } @else { "Sessions" } }
@@ -156,7 +157,7 @@ fn numbers(totals: &Totals, with_slot: u64, without_core: u64, nodes: &[Node]) -
     }
 }
 
-fn nodes(nodes: &[Node]) -> Markup {
+pub(super) fn nodes(nodes: &[Node]) -> Markup {
     html! {
         table.stacked {
             (parts::head(&[("Node", ""), ("Address", ""), ("Role", ""), ("State", ""), ("Sessions", "number")]))

@@ -150,12 +150,17 @@ impl Visit {
 }
 
 /// A page without navigation, for users who may not be logged in.
-pub(super) fn public_page(status: StatusCode, title: &str, content: &Markup) -> Response {
+pub(super) fn public_page(
+    status: StatusCode,
+    title: &str,
+    checkup: &Checkup,
+    content: &Markup,
+) -> Response {
     let frame = html! { a.brand href="/" { "Libra" } nav {} };
     respond(
         status,
         "",
-        &document(title, "", "", &frame, &Checkup::default(), content),
+        &document(title, "", "", &frame, checkup, content),
     )
 }
 

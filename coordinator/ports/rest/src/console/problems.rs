@@ -3,6 +3,7 @@
 use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, header};
+use libra_service::Checkup;
 use maud::html;
 
 use super::page::{accepts, public_page};
@@ -13,17 +14,22 @@ use crate::problem::Problem;
 /// For paths with these prefixes, errors stay JSON, even for browsers.
 const API_PREFIXES: [&str; 4] = ["/api/", "/api-docs", "/actuator", "/swagger-ui"];
 
+/// Whether a browser asks for a page of the console.
+pub(super) fn is_page(request: &Request) -> bool {
+    let path = request.uri().path();
+    accepts(request.headers(), "text/html")
+        && !API_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
+}
+
 /// Replaces error responses by HTML pages, if the client accepts HTML.
 pub(crate) async fn as_pages<F: Future<Output = Response>>(
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    let path = request.uri().path();
-    let is_page = accepts(request.headers(), "text/html")
-        && !API_PREFIXES.iter().any(|prefix| path.starts_with(prefix));
-    if !is_page {
+    if !is_page(&request) {
         return next(request).await;
     }
+    let path = request.uri().path();
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     // A link that begins with two slashes would lead to another web site.
     let back = if is_read && !path.starts_with("//") {
@@ -47,7 +53,7 @@ pub(crate) async fn as_pages<F: Future<Output = Response>>(
             p { a href=(back) { "Try again" } " or go to the " a href="/" { "overview" } "." }
         }
     };
-    let mut page = public_page(status, &body.title, &content);
+    let mut page = public_page(status, &body.title, &Checkup::default(), &content);
     for name in [header::RETRY_AFTER, PAGE_USER] {
         if let Some(value) = response.headers().get(&name) {
             page.headers_mut().insert(name, value.clone());

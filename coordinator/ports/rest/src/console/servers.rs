@@ -2,12 +2,14 @@
 
 use axum::response::Response;
 use libra_proto::admin::{
-    Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample, ServerGroupSettings,
+    Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample,
+    ServerGroupSettings, TableLock,
 };
 use libra_service::SparkServer;
 use maud::{Markup, html};
 
 use super::chart::{Chart, Series, Shape, Unit};
+use super::locks;
 use super::page::Visit;
 use super::parts::{bar, excerpt, facts, head, percent, state, time};
 use super::query::of_form;
@@ -31,8 +33,12 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         Some(name) => vec![service.server_group(&visit.caller, name).await?],
         None => service.server_groups(&visit.caller).await?,
     };
+    // A server that Libra has given up is in no group any more, but its process may still run.
+    let mut stuck = service.locks(&visit.caller).await?;
+    stuck.retain(TableLock::is_stuck);
     let content = html! {
         h1 { "Servers" }
+        @if !stuck.is_empty() { (locks::section(&visit, "Locks of servers that do not answer", &stuck)) }
         @for it in &groups { (group(it, only.is_some(), service.now_ms())) }
         p.muted { code { "libra admin server-groups" } " creates and changes server groups. A pool names its group." }
     };
@@ -116,6 +122,7 @@ fn server(server: &Server, max_pins: usize, group_path: &str) -> Markup {
             td.number data-label="Waiting" { (server.waiting) }
             td.text {
                 span { (excerpt(&server.reason)) }
+                @if !server.location.is_empty() { span.muted { "Location: " (server.location) "." } }
                 @if server.unreachable { span.error { "This node cannot use it." } }
                 @if !server.waits_for.is_empty() { span.error { "It waits for " (server.waits_for) "." } }
                 @if !server.outdated.is_empty() { span.muted { "It is outdated: " (server.outdated) "." } }

@@ -1,11 +1,11 @@
 //! `/spark`: which promises hold on each Spark server, and the locks of tables.
 
 use axum::response::Response;
-use libra_proto::admin::{LockState, Promise, PromiseState, TableLock};
+use libra_proto::admin::{Promise, PromiseState};
 use maud::{Markup, html};
 
 use super::page::Visit;
-use super::parts;
+use super::{locks, parts};
 use crate::problem::Problem;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
@@ -25,15 +25,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
                 }
             }
         }
-        section {
-            h2 { "Locks of tables" }
-            @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
-                table.stacked {
-                    (parts::head(&[("Table or folder", ""), ("State", ""), ("Owner", ""), ("Statement", "")]))
-                    tbody { @for lock in &locks { (lock_row(lock)) } }
-                }
-            }
-        }
+        (locks::section(&visit, "Locks of tables", &locks))
     };
     Ok(visit.page("Spark", "/spark", &content))
 }
@@ -47,21 +39,5 @@ fn promise_row(promise: &Promise) -> Markup {
     };
     html! {
         tr { td { (promise.promise) } td { (parts::state(state)) } td { (promise.reason) } td { (promise.cure) } }
-    }
-}
-
-fn lock_row(lock: &TableLock) -> Markup {
-    let state = match lock.state() {
-        LockState::Waiting | LockState::Unspecified => "waiting",
-        LockState::Held => "held",
-        LockState::Publishing => "publishing",
-    };
-    html! {
-        tr {
-            td { (lock.name) }
-            td { (parts::state(state)) }
-            td { (lock.owner) @if lock.owner_is_silent { b { " does not answer" } } }
-            td { @if !lock.job_id.is_empty() { a href={ "/statements/" (lock.job_id) } { (lock.job_id) } } }
-        }
     }
 }

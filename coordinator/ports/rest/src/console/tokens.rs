@@ -14,7 +14,7 @@ use super::listing::Listing;
 use super::page::{Visit, redirect_to};
 use super::parts::{head, state, time};
 use super::query::of_form;
-use super::users::{authentication_note, last_use, links, user_link};
+use super::users::{authentication_note, last_use, links, outcome, user_link};
 use crate::problem::Problem;
 
 const DAY_SECONDS: u64 = 86_400;
@@ -175,6 +175,14 @@ pub(super) async fn revoke(
     visit: Visit,
     Form(()): Form<()>,
 ) -> Result<Response, Problem> {
-    visit.api.service().revoke_token(&visit.caller, &id).await?;
-    Ok(redirect_to("/tokens"))
+    let warnings = visit
+        .api
+        .service()
+        .revoke_token(&visit.caller, &id)
+        .await?
+        .warnings;
+    if warnings.is_empty() {
+        return Ok(redirect_to("/tokens"));
+    }
+    page(&visit, Some(outcome(&warnings))).await
 }

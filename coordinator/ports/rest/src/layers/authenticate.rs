@@ -15,13 +15,16 @@ use hyper::body::{Body as _, Frame, SizeHint};
 use libra_front::Access;
 use libra_front::tls::Peer;
 use libra_proto::types::{BatchId, JobId};
-use libra_service::{Credentials, ServiceError, bearer_token};
+use libra_service::{Credentials, Purpose, ServiceError, bearer_token};
 
 use crate::problem::Problem;
 use crate::{Api, browser};
 
 /// A response body longer than this limit is interrupted when the client's credential becomes invalid.
 const MAX_SHORT_BODY_BYTES: u64 = 64 << 10;
+
+/// The only route of the API that answers without a leader, whatever the credential.
+const CLUSTER_PATH: &str = "/api/v1/cluster";
 
 /// The credentials in a request.
 #[derive(Debug, Clone)]
@@ -31,6 +34,7 @@ pub(crate) struct RequestCredentials {
     /// The header `Authorization`. If the request has none, the token in the cookie takes its place.
     authorization: Option<HeaderValue>,
     pub peer: Peer,
+    purpose: Purpose,
     /// See [`Credentials::resource`].
     pub resource: Option<String>,
     /// Set if a page of another web site may have sent the request. Cookie and certificate are then not accepted.
@@ -64,10 +68,19 @@ impl RequestCredentials {
             operation: format!("{} {}", parts.method, parts.uri.path()),
             authorization: header.cloned().or(cookie),
             peer,
+            purpose: Purpose::Work,
             resource: None,
             foreign_page: is_checked
                 .then(|| browser::check_origin(parts).err())
                 .flatten(),
+        }
+    }
+
+    /// The same credentials, which a node without a leader accepts too. See [`Purpose::Diagnosis`].
+    pub(crate) fn for_diagnosis(&self) -> Self {
+        Self {
+            purpose: Purpose::Diagnosis,
+            ..self.clone()
         }
     }
 
@@ -95,7 +108,9 @@ impl RequestCredentials {
             certificate: certificate.flatten(),
             resource: self.resource.as_deref(),
         };
-        api.front().access(operation, &self.peer, credentials).await
+        api.front()
+            .access_for(self.purpose, operation, &self.peer, credentials)
+            .await
     }
 
     /// Records a refused login in the audit log.
@@ -116,7 +131,10 @@ pub(crate) async fn authenticate<F: Future<Output = Response>>(
         return next(request).await;
     }
     let (parts, body) = request.into_parts();
-    let credentials = RequestCredentials::of(&parts);
+    let mut credentials = RequestCredentials::of(&parts);
+    if parts.uri.path() == CLUSTER_PATH {
+        credentials = credentials.for_diagnosis();
+    }
     let mut request = Request::from_parts(parts, body);
     let access = credentials.access(api).await;
     let work = work_of(&request);

@@ -188,6 +188,7 @@ fn console(job: &str) -> Vec<Row> {
         ("GET /usage.csv", "", "", KNOWN),
         ("GET /servers", "", "", OBSERVE),
         ("GET /spark", "", "", OBSERVE),
+        ("POST /locks/release", "", "owner=sc://nowhere:1", ADMINISTER),
         ("GET /settings", "", "", OBSERVE),
         ("POST /settings", "", "session.max-sessions=98", ADMINISTER),
         ("GET /rights", "", "", KNOWN),

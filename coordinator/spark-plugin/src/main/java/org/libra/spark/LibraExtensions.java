@@ -35,6 +35,7 @@ import org.libra.spark.tables.RecordVisibleChanges;
 import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
+import org.libra.spark.tables.RefuseHalfWrittenTables;
 import org.libra.spark.tables.RegisterCancellableWrites;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
@@ -196,6 +197,7 @@ final class LibraExtensions {
     extensions.injectPlanNormalizationRule(
         session -> new PassSaveModeToCommit((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new IgnoreCommitProtocolSetting());
+    extensions.injectPlanNormalizationRule(session -> new RefuseHalfWrittenTables());
     extensions.injectHintResolutionRule(
         session -> new InvalidateCatalogFunctions((SparkSession) session));
     extensions.injectHintResolutionRule(

@@ -111,7 +111,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     return KeyValue.newBuilder().setKey(key).setValue(value).build();
   }
 
-  private static String read(String key) throws IOException {
+  private static String read(String key) throws IOException, InterruptedException {
     // Everything after the first slash is the argument of the call.
     int slash = key.indexOf('/');
     String argument = key.substring(slash + 1);
@@ -128,6 +128,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
           Json.write(
               CatalogLookupResult.lookUpObjectOf(Json.read(argument, GrantMessages.Grant.class)));
       case Protocol.OWNED_KEY_PREFIX -> Json.write(OwnedObjects.reportFor(argument));
+      case Protocol.VIEW_OWNERS_KEY -> Json.write(OwnedObjects.viewsByOwner());
+      case Protocol.METASTORE_KEY -> Json.write(MetastoreProbe.problem(context()));
       case Protocol.CATALOG_ID_KEY -> Json.write(CatalogId.of(context()));
       case Protocol.CORES_KEY -> Json.write(CoreScheduler.of(context()).coresReport());
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));

@@ -81,6 +81,13 @@ public final class CallStack {
     return CACHE_REQUEST.isOnStack() && !CACHE_QUERY.isOnStack();
   }
 
+  /**
+   * Returns whether the current thread adds, looks up, rebuilds or removes entries of the cache.
+   */
+  public static boolean isInCacheManager() {
+    return has(CacheManager.class.getName()::equals, (type, method) -> true);
+  }
+
   /** Returns whether the current thread is inside {@code catalog.refreshTable}. */
   public static boolean isInRefreshTable() {
     return REFRESH_TABLE.isOnStack();

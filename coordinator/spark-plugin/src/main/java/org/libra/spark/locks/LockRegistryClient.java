@@ -9,6 +9,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.LockMessages;
+import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
@@ -37,11 +38,12 @@ public final class LockRegistryClient {
 
   private final Set<Lock> locks = new LinkedHashSet<>();
   private final FolderVersions versions;
+  private List<AbandonedCommit> abandoned = List.of();
   private long sequence;
   private long answeredSequence;
 
   /**
-   * The sequence number of the report that {@link #versionOf} triggered at {@link #askedAt}. Once
+   * The sequence number of the report that {@link #refresh} triggered at {@link #askedAt}. Once
    * that report is answered, the cached folder versions include all writes up to that time.
    */
   private long askedSequence;
@@ -93,6 +95,7 @@ public final class LockRegistryClient {
   private void accept(RegistryResponse answer) {
     answeredSequence = answer.sequence();
     versions.update(answer);
+    abandoned = answer.abandoned();
     if (answeredSequence >= askedSequence) {
       freshAt = askedAt;
     }
@@ -113,22 +116,37 @@ public final class LockRegistryClient {
    */
   public synchronized FolderVersions.Version versionOf(String folder, long since)
       throws InterruptedException {
-    if (freshAt - since < 0) {
-      // An earlier request has timed out and is still unanswered. Give up at once, so that an
-      // outage does not delay every reader.
-      if (answeredSequence < askedSequence && System.nanoTime() - askedAt > ANSWER_NANOS) {
-        return null;
-      }
-      long asked = nextSequence();
-      if (answeredSequence >= askedSequence) {
-        askedSequence = asked;
-        askedAt = System.nanoTime();
-      }
-      if (!await(() -> answeredSequence >= asked, ANSWER_NANOS)) {
-        return null;
-      }
+    return refresh(since) ? versions.of(folder) : null;
+  }
+
+  /**
+   * Returns the commits that other processes have abandoned. If no coordinator answers in time,
+   * returns the last known ones.
+   *
+   * @param since a {@link System#nanoTime}; the registry is asked if its last answer is older
+   */
+  public synchronized List<AbandonedCommit> abandonedCommits(long since)
+      throws InterruptedException {
+    refresh(since);
+    return abandoned;
+  }
+
+  /** Waits for an answer that covers all writes until {@code since}. False after a timeout. */
+  private boolean refresh(long since) throws InterruptedException {
+    if (freshAt - since >= 0) {
+      return true;
     }
-    return versions.of(folder);
+    // An earlier request has timed out and is still unanswered. Give up at once, so that an outage
+    // does not delay every reader.
+    if (answeredSequence < askedSequence && System.nanoTime() - askedAt > ANSWER_NANOS) {
+      return false;
+    }
+    long asked = nextSequence();
+    if (answeredSequence >= askedSequence) {
+      askedSequence = asked;
+      askedAt = System.nanoTime();
+    }
+    return await(() -> answeredSequence >= asked, ANSWER_NANOS);
   }
 
   /** Asks for a lock, without waiting. The caller must release it. */

@@ -47,6 +47,7 @@ public final class LockMessages {
    * @param versionFloor a lower bound: every folder, listed or not, counts as having at least this
    *     version
    * @param changing the folders whose files are being changed
+   * @param abandoned the commits of other processes that have died or stopped answering
    */
   public record RegistryResponse(
       String registryId,
@@ -56,6 +57,7 @@ public final class LockMessages {
       Map<String, Long> versions,
       long versionFloor,
       List<String> changing,
+      List<AbandonedCommit> abandoned,
       List<String> coordinators)
       implements ResponseToDriver {
     @Override
@@ -63,6 +65,16 @@ public final class LockMessages {
       return true;
     }
   }
+
+  /**
+   * A commit that its process has begun and not finished. Its table may be half written.
+   *
+   * @param owner the server or batch that holds the locks
+   * @param jobId the id of the statement; empty for a batch or a streaming query
+   * @param names the tables, partitions and folders that it has locked or changed. A folder's name
+   *     ends with a slash
+   */
+  public record AbandonedCommit(String owner, String jobId, List<String> names) {}
 
   /**
    * The place of a lock in the queue.

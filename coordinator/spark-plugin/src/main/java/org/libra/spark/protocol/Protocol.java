@@ -22,7 +22,9 @@ public final class Protocol {
           "reuse",
           "catalog-id",
           "cores",
-          "owners");
+          "owners",
+          "view-owners",
+          "metastore");
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or
@@ -158,6 +160,15 @@ public final class Protocol {
 
   /** A user's name follows this prefix. Reading the key returns {@link GrantMessages.Owned}. */
   public static final String OWNED_KEY_PREFIX = "libra.owned/";
+
+  /** Reading this key returns the names of all views, by owner. */
+  public static final String VIEW_OWNERS_KEY = "libra.view-owners";
+
+  /**
+   * Reading this key returns why Spark cannot use its remote metastore: an empty text if it can,
+   * and null if it has none.
+   */
+  public static final String METASTORE_KEY = "libra.metastore";
 
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";

@@ -3,7 +3,10 @@ package org.libra.spark.rights;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.classic.SparkSession;
@@ -27,6 +30,9 @@ public final class OwnedObjects {
 
   /** What could not be searched, as sentences. */
   public final List<String> problems = new ArrayList<>();
+
+  /** The names of the views that the search has passed, whoever owns them. */
+  private final Map<String, Set<String>> viewsByOwner = new TreeMap<>();
 
   private final String user;
   private final SparkSession session;
@@ -56,6 +62,12 @@ public final class OwnedObjects {
         owned.asGrants().stream().map(Grants.Grant::toMessage).toList(), owned.problems);
   }
 
+  /** Returns the names of all views by owner. Catalogs that cannot be read are left out. */
+  public static Map<String, Set<String>> viewsByOwner() {
+    SparkSession session = SparkSession.getDefaultSession().get();
+    return session.withActive(() -> new OwnedObjects("", session)).viewsByOwner;
+  }
+
   public List<Grants.Grant> asGrants() {
     return objects.stream().map(it -> new Grants.Grant(Right.OWN, it, user)).toList();
   }
@@ -71,7 +83,7 @@ public final class OwnedObjects {
 
   private void searchSchema(SupportsNamespaces catalog, String[] namespace) {
     Securable schema = Securable.table(catalog, Identifier.of(namespace, ""), null).parent();
-    add(schema, RecordSchemaOwner.ownerOf(schema, session));
+    add(schema, RecordSchemaOwner.ownerOf(schema, session), false);
     attempt(
         schema,
         () -> {
@@ -95,7 +107,10 @@ public final class OwnedObjects {
     var tables = metastore.getTablesByName(metastore.listTables(namespace[0], "*", false));
     for (CatalogTable table : CollectionConverters.asJava(tables)) {
       Identifier name = Identifier.of(namespace, table.identifier().table());
-      add(Securable.table(catalog, name, null), TableObjects.owner(table));
+      add(
+          Securable.table(catalog, name, null),
+          TableObjects.owner(table),
+          table.viewText().isDefined());
     }
   }
 
@@ -104,20 +119,31 @@ public final class OwnedObjects {
     if (catalog instanceof TableCatalog tables) {
       names.addAll(List.of(tables.listTables(namespace)));
     }
+    Set<Identifier> viewNames = new LinkedHashSet<>();
     if (catalog instanceof ViewCatalog views) {
       attempt(
           "the views of " + catalog.name() + "." + String.join(".", namespace),
-          () -> names.addAll(List.of(views.listViews(namespace))));
+          () -> viewNames.addAll(List.of(views.listViews(namespace))));
     }
+    names.addAll(viewNames);
     // A temporary view has no schema.
     names.removeIf(name -> name.namespace().length == 0);
     for (Identifier name : names) {
       Securable table = Securable.table(catalog, name, null);
-      attempt(table, () -> add(table, CatalogLookupResult.ownerOfTable(catalog, name, session)));
+      attempt(
+          table,
+          () ->
+              add(
+                  table,
+                  CatalogLookupResult.ownerOfTable(catalog, name, session),
+                  viewNames.contains(name)));
     }
   }
 
-  private void add(Securable object, String owner) {
+  private void add(Securable object, String owner, boolean isView) {
+    if (isView && owner != null) {
+      viewsByOwner.computeIfAbsent(owner, key -> new TreeSet<>()).add(object.fullName());
+    }
     if (user.equals(owner)) {
       objects.add(object);
     }

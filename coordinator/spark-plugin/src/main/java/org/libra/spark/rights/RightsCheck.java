@@ -284,7 +284,10 @@ public final class RightsCheck extends Rule<LogicalPlan> {
           : "Only an administrator may do that.";
     }
     List<String> owners = missing.stream().map(need -> need.object().owner()).distinct().toList();
-    boolean hasOwner = owners.size() == 1 && !owners.get(0).isEmpty();
+    boolean hasOwner =
+        owners.size() == 1
+            && !owners.get(0).isEmpty()
+            && !Grants.current().isDisabled(owners.get(0));
     String grants =
         missing.stream()
             .map(RequiredRight::grantStatement)

@@ -179,7 +179,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
     }
   }
 
-  private static CatalogTable tableOf(LogicalPlan node) {
+  static CatalogTable tableOf(LogicalPlan node) {
     if (node instanceof LogicalRelation table && table.catalogTable().isDefined()) {
       return table.catalogTable().get();
     }

@@ -29,13 +29,14 @@ class LockRegistryClientTest {
         Map.of(),
         0,
         List.of(),
+        List.of(),
         List.of());
   }
 
   private static RegistryResponse versions(
       Map<String, Long> versions, long floor, String... changing) {
     return new RegistryResponse(
-        "r", "", 0, List.of(), versions, floor, List.of(changing), List.of());
+        "r", "", 0, List.of(), versions, floor, List.of(changing), List.of(), List.of());
   }
 
   @Test

@@ -112,7 +112,9 @@ class ProtocolTest {
             Protocol.REUSE_KEY_PREFIX,
             Protocol.CATALOG_ID_KEY,
             Protocol.CORES_KEY,
-            Protocol.OWNED_KEY_PREFIX);
+            Protocol.OWNED_KEY_PREFIX,
+            Protocol.VIEW_OWNERS_KEY,
+            Protocol.METASTORE_KEY);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,

@@ -1,0 +1,82 @@
+//! The locks of tables, on the pages `/spark` and `/servers`.
+
+use axum::extract::Form;
+use axum::response::Response;
+use libra_proto::admin::{LockState, TableLock};
+use libra_service::ServiceError;
+use maud::{Markup, html};
+use serde::Deserialize;
+
+use super::page::{Visit, redirect_to};
+use super::parts;
+use crate::problem::Problem;
+
+pub(super) fn section(visit: &Visit, title: &str, locks: &[TableLock]) -> Markup {
+    html! {
+        section #locks {
+            h2 { (title) }
+            @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
+                table.stacked {
+                    (parts::head(&[("Table or folder", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
+                    tbody { @for lock in locks { (row(lock, visit.is_admin())) } }
+                }
+            }
+        }
+    }
+}
+
+fn row(lock: &TableLock, may_release: bool) -> Markup {
+    let state = match lock.state() {
+        _ if lock.is_stuck() => "stuck",
+        LockState::Waiting | LockState::Unspecified => "waiting",
+        LockState::Held => "held",
+        LockState::Publishing => "publishing",
+    };
+    html! {
+        tr {
+            td.text { (lock.name) }
+            td { (parts::state(state)) }
+            td { (parts::time(lock.requested_at_ms)) }
+            td { @if !lock.job_id.is_empty() { a href={ "/statements/" (lock.job_id) } { (lock.job_id) } } }
+            td {
+                (lock.owner) @if lock.owner_is_silent { b { " does not answer" } }
+                @if !lock.owner_location.is_empty() { div.muted { (lock.owner_location) } }
+                @if may_release && lock.is_stuck() { " " (release_button(&lock.owner)) }
+            }
+        }
+    }
+}
+
+fn release_button(owner: &str) -> Markup {
+    let question = format!(
+        "Release all locks of {owner}? Make sure that its process has ended. If it is only paused or cut off, it can delete \
+         the rows of the next writer. Its tables may be half written, and queries will read them again."
+    );
+    html! {
+        form.inline method="post" action="/locks/release" {
+            input type="hidden" name="owner" value=(owner);
+            button.danger data-confirm=(question) { "Release" }
+        }
+    }
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct ReleaseForm {
+    owner: String,
+}
+
+pub(super) async fn release(
+    visit: Visit,
+    Form(form): Form<ReleaseForm>,
+) -> Result<Response, Problem> {
+    if visit
+        .api
+        .service()
+        .release_locks(&visit.caller, &form.owner)
+        .await?
+    {
+        return Ok(redirect_to("/spark"));
+    }
+    let allowed = "a server or a batch that has locks; nothing was changed";
+    Err(ServiceError::invalid("owner", form.owner, allowed).into())
+}

@@ -1,0 +1,60 @@
+//! What a browser gets in place of a page while this node knows no leader: the problems, and the state of the nodes.
+
+use axum::extract::Request;
+use axum::response::Response;
+use http::{Method, header};
+use libra_doctor::LOCAL_TOKEN_CHECK;
+use libra_service::ErrorCode;
+use maud::html;
+
+use super::overview::nodes;
+use super::page::public_page;
+use super::problems::is_page;
+use crate::Api;
+use crate::layers::authenticate::RequestCredentials;
+use crate::layers::problems::KeepBody;
+use crate::problem::Problem;
+use crate::routes::cluster::cluster;
+
+/// Adds a diagnosis to the error `no-leader` of a page, if the node's own copy of the registry accepts the credential.
+pub(crate) async fn explain_outage<F: Future<Output = Response>>(
+    api: &Api,
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
+    if request.method() != Method::GET || !is_page(&request) {
+        return next(request).await;
+    }
+    let (parts, body) = request.into_parts();
+    let credentials = RequestCredentials::of(&parts).for_diagnosis();
+    let response = next(Request::from_parts(parts, body)).await;
+    let problem = response.extensions().get::<Problem>();
+    if problem.is_none_or(|it| it.code() != ErrorCode::NoLeader) {
+        return response;
+    }
+    let Ok(caller) = credentials.access(api).await.caller() else {
+        return response;
+    };
+    let (checkup, status) = (
+        api.service().checkup(&caller).await,
+        api.service().cluster(),
+    );
+    let content = html! {
+        section.problem role="alert" {
+            h1 { "No leader" }
+            p { "Node " (status.node_id) " knows no leader, so it accepts no work and shows no statements." }
+            @if status.checks_tokens_locally { p.muted { "Tokens are " (LOCAL_TOKEN_CHECK) "." } }
+            p { a href="" { "Try again" } }
+        }
+        section { h2 { "Libra's nodes, as this node sees them" } (nodes(&cluster(status).nodes)) }
+    };
+    let mut page = public_page(response.status(), "No leader", &checkup, &content);
+    if let Some(seconds) = response.headers().get(header::RETRY_AFTER) {
+        page.headers_mut()
+            .insert(header::RETRY_AFTER, seconds.clone());
+    }
+    // The outer layers read these extensions for metrics.
+    *page.extensions_mut() = response.into_parts().0.extensions;
+    page.extensions_mut().insert(KeepBody);
+    page
+}

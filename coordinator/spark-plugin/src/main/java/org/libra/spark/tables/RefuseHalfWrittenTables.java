@@ -1,0 +1,118 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.locks.LockStorage;
+import org.libra.spark.protocol.LockMessages.AbandonedCommit;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Fails a query of plain files that a dead writer has left half written, until the writer's locks
+ * are released. The query would otherwise succeed with a part of the rows.
+ *
+ * <p>Delta, Iceberg and the file sink of a stream commit atomically, so their readers go on.
+ */
+public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
+  private static final String ERROR_CLASS = "LIBRA_TABLE_HALF_WRITTEN";
+
+  /** "Object not in prerequisite state". */
+  private static final String SQL_STATE = "55000";
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    LockRegistryClient registry = LockStorage.current().registry();
+    List<LogicalPlan> reads =
+        PlanRewrite.allNodes(plan).stream().filter(RefuseHalfWrittenTables::listsFiles).toList();
+    if (registry == null || reads.isEmpty()) {
+      return plan;
+    }
+    try {
+      for (AbandonedCommit commit :
+          registry.abandonedCommits(DriverContext.operationStartNanos())) {
+        for (LogicalPlan read : reads) {
+          if (isAffected(read, commit) && !readsNoRows()) {
+            throw refusal(read, commit);
+          }
+        }
+      }
+    } catch (IOException | InterruptedException error) {
+      throw Errors.throwUnchecked(error);
+    }
+    return plan;
+  }
+
+  /**
+   * Returns whether Spark only inspects the plan. For example, a write to another table rebuilds
+   * the cache entries that join both tables, and must not fail after its commit.
+   */
+  private static boolean readsNoRows() {
+    return CallStack.isInExplain() || CallStack.isInRefreshTable() || CallStack.isInCacheManager();
+  }
+
+  private static boolean listsFiles(LogicalPlan node) {
+    FileIndex list = RefreshFileLists.listOf(node);
+    return node instanceof HiveTableRelation
+        || (list != null && !(list instanceof MetadataLogFileIndex));
+  }
+
+  private static boolean isAffected(LogicalPlan read, AbandonedCommit commit) throws IOException {
+    CatalogTable table = RefreshFileLists.tableOf(read);
+    // A statement adds its partitions to the catalog after it has released the folder.
+    if (table != null
+        && commit.names().contains(("spark_catalog." + nameOf(table)).toLowerCase(Locale.ROOT))) {
+      return true;
+    }
+    for (Path path : pathsOf(read)) {
+      String folder = Folders.nameInRegistry(path);
+      for (String name : commit.names()) {
+        if (name.endsWith("/") && (name.startsWith(folder) || folder.startsWith(name))) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
+  private static List<Path> pathsOf(LogicalPlan read) {
+    List<Path> paths = new ArrayList<>();
+    if (read instanceof HiveTableRelation table) {
+      table.tableMeta().storage().locationUri().foreach(folder -> paths.add(new Path(folder)));
+    } else {
+      paths.addAll(CollectionConverters.asJava(RefreshFileLists.listOf(read).rootPaths()));
+    }
+    return paths;
+  }
+
+  private static String nameOf(CatalogTable table) {
+    return table.database() + "." + table.identifier().table();
+  }
+
+  private static RuntimeException refusal(LogicalPlan read, AbandonedCommit commit) {
+    CatalogTable table = RefreshFileLists.tableOf(read);
+    return Errors.raise(
+        ERROR_CLASS,
+        SQL_STATE,
+        ("%s may be half written: %s has stopped answering during a commit%s. Queries of it fail"
+                + " until the lock is released. An operator can help: libra admin doctor")
+            .formatted(
+                table == null
+                    ? "The data at " + pathsOf(read).get(0)
+                    : "The table " + nameOf(table),
+                commit.owner(),
+                commit.jobId().isEmpty() ? "" : " of " + commit.jobId()));
+  }
+}

@@ -1,0 +1,169 @@
+//! What users and operators see when a Spark server dies in a commit, and when the metastore dies.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use libra_tests::harness::{Api, Libra, Metastore, SparkServer, State, Submit, libra, until};
+use reqwest::Method;
+
+use super::{TIME_LIMIT, compile_file_system, ended, on_file_system, run_sql};
+
+const HALF_WRITTEN: &str = "LIBRA_TABLE_HALF_WRITTEN";
+
+async fn admin(node: &Libra, line: &str) -> Result<String> {
+    let endpoint = format!("127.0.0.1:{}", node.grpc());
+    let words = ["admin", "--endpoint", &endpoint]
+        .into_iter()
+        .chain(line.split(' '));
+    Ok(libra(&Vec::from_iter(words)).await?.out)
+}
+
+async fn metrics(api: &Api) -> Result<String> {
+    Ok(api
+        .get_as("/actuator/prometheus", "text/plain")
+        .await?
+        .text())
+}
+
+fn contains_all(text: &str, parts: &[&str]) -> Result<()> {
+    for part in parts {
+        ensure!(text.contains(part), "no `{part}` in: {text}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() -> Result<()> {
+    let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
+    let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
+    let (mut dying, other) = tokio::try_join!(start(), start())?;
+    let (dead, folder) = (
+        dying.endpoint(),
+        Path::new(&metastore.warehouse()).join("pay"),
+    );
+    let node = Libra::on(&dead).start().await?;
+    let api = &node.api;
+    for sql in [
+        "CREATE TABLE pay USING parquet AS SELECT id FROM range(0, 10, 1, 1)",
+        "CREATE TABLE pay_too USING parquet AS SELECT 1L AS id",
+        "CREATE VIEW pay_view AS SELECT * FROM pay",
+        // Each of the new files takes a second to publish.
+        "SET mapreduce.output.basename = slow",
+        "SET spark.sql.files.maxRecordsPerFile = 1",
+    ] {
+        run_sql(api, sql).await?;
+    }
+    let overwrite = Submit::sql("INSERT OVERWRITE pay SELECT id FROM range(0, 60, 1, 1)");
+    let write = api.submit("default", &overwrite).await?.job_id;
+    until("the first new file", TIME_LIMIT, || async {
+        let mut files = std::fs::read_dir(&folder)?.flatten();
+        Ok(files.any(|it| it.file_name().to_string_lossy().starts_with("slow")))
+    })
+    .await?;
+    dying.kill()?;
+    admin(&node, &format!("endpoints add {}", other.endpoint())).await?;
+    let error = api
+        .ended(&write, TIME_LIMIT)
+        .await?
+        .error
+        .context("no error")?;
+    contains_all(
+        &error.message,
+        &["spark_catalog.default.pay", "half written", &dead],
+    )?;
+
+    queries_of_the_table_fail(api, &folder, &[HALF_WRITTEN, &dead, &write]).await?;
+    let repair = Submit::sql("INSERT OVERWRITE pay VALUES (7)");
+    let repair = api.submit("default", &repair).await?.job_id;
+    until(
+        "the lock to be stuck, with a waiter",
+        TIME_LIMIT,
+        || async {
+            let text = metrics(api).await?;
+            Ok(text.contains(r#"libra_table_locks{state="stuck"} 2"#)
+                && text.contains(r#"libra_table_locks{state="waiting"} 1"#))
+        },
+    )
+    .await?;
+    let release = format!("locks release {dead}");
+    contains_all(&admin(&node, "doctor").await?, &[&release, &write])?;
+    contains_all(
+        &admin(&node, "status").await?,
+        &["1 of the running statements wait"],
+    )?;
+    contains_all(&admin(&node, "locks list").await?, &[&write, "AGE"])?;
+    let remove = format!("endpoints remove {dead} --yes");
+    contains_all(&admin(&node, &remove).await?, &["was removed", &release])?;
+    let (_, error) = ended(api, "SELECT * FROM pay").await?;
+    contains_all(&error, &[HALF_WRITTEN])?;
+
+    for page in ["/spark", "/servers"] {
+        contains_all(
+            &api.get_as(page, "text/html").await?.text(),
+            &["/locks/release", &write],
+        )?;
+    }
+    let button = api
+        .request(Method::POST, "/locks/release")
+        .header("accept", "text/html");
+    let button = button.header("content-type", "application/x-www-form-urlencoded");
+    api.send(button.body(format!("owner={dead}")))
+        .await?
+        .expect(&[200, 303])?;
+    ensure!(api.ended(&repair, TIME_LIMIT).await?.state == State::Succeeded);
+    run_sql(
+        api,
+        "SELECT assert_true(collect_list(id) = array(7)) FROM pay_view",
+    )
+    .await?;
+    contains_all(
+        &metrics(api).await?,
+        &[r#"libra_table_locks{state="stuck"} 0"#],
+    )?;
+
+    doctor_names_a_dead_metastore(&node, &mut metastore).await
+}
+
+async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> Result<()> {
+    let folder = folder.display();
+    for sql in [
+        "SELECT count(*) FROM pay",
+        "SELECT * FROM pay_view",
+        "SELECT * FROM pay_too WHERE id IN (SELECT id FROM pay)",
+        &format!("SELECT * FROM parquet.`{folder}`"),
+        &format!("SELECT * FROM parquet.`{folder}/*.parquet`"),
+        "INSERT INTO pay_too SELECT * FROM pay",
+        "CREATE TABLE copied USING parquet AS SELECT * FROM pay",
+        "CACHE TABLE pay",
+    ] {
+        let (_, error) = ended(api, sql).await?;
+        contains_all(&error, words).context(sql.to_owned())?;
+    }
+    for sql in [
+        "SELECT assert_true(count(*) = 1) FROM pay_too",
+        "DESCRIBE TABLE pay",
+        "CACHE LAZY TABLE joined AS SELECT * FROM pay JOIN pay_too USING (id)",
+        "INSERT INTO pay_too VALUES (2)",
+    ] {
+        run_sql(api, sql).await?;
+    }
+    Ok(())
+}
+
+async fn doctor_names_a_dead_metastore(node: &Libra, metastore: &mut Metastore) -> Result<()> {
+    let is_named =
+        || async { anyhow::Ok(admin(node, "doctor").await?.contains("the metastore of")) };
+    ensure!(!is_named().await?);
+    metastore.kill()?;
+    until("doctor to name the metastore", TIME_LIMIT, is_named).await?;
+    node.api.get("/actuator/health").await?.expect(&[503])?;
+    contains_all(
+        &metrics(&node.api).await?,
+        &[r#"libra_health_up{component="metastore"} 0"#],
+    )?;
+    metastore.restart().await?;
+    until("doctor to be content", TIME_LIMIT, || async {
+        Ok(!is_named().await?)
+    })
+    .await
+}
