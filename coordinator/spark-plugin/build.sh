@@ -25,6 +25,7 @@ trap 'rm -rf "$work"' EXIT
 find "$sources/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
   --release 17 -encoding UTF-8 -proc:none -Xlint:all,-classfile,-path -Werror \
   -cp "$SPARK_HOME/jars/*" -d "$work/classes" {} +
+cp -R "$sources/resources/." "$work/classes"
 properties=org/libra/spark/compat/build.properties
 sed "s/\${spark.version}/$version/" "$sources/resources/$properties" >"$work/classes/$properties"
 # With one time and one order for all files, equal sources give equal bytes.

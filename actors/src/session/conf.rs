@@ -103,7 +103,7 @@ impl DefaultConf {
         let own = &settable(own);
         // Each repetition leaves out one more default setting, so the loop ends.
         loop {
-            match client.open(spark_session_id, &self.with(own)).await {
+            match self.try_open(client, spark_session_id, own).await {
                 Ok(incarnation) => {
                     self.look_for_plugin(client, &incarnation).await;
                     return Ok(incarnation);
@@ -118,6 +118,18 @@ impl DefaultConf {
                 },
             }
         }
+    }
+
+    async fn try_open(
+        &self,
+        client: &Client,
+        spark_session_id: &str,
+        own: &BTreeMap<String, String>,
+    ) -> Result<Incarnation, SparkError> {
+        let incarnation = client.open(spark_session_id, own).await?;
+        let session = client.session(&incarnation);
+        session.config_set_defaults(&self.beside(own)).await?;
+        Ok(incarnation)
     }
 
     /// Checks the plug-in once for each Spark application. Logs if Spark's own scheduler does not know the
@@ -167,14 +179,14 @@ impl DefaultConf {
         }
     }
 
-    fn with(&self, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    /// The default settings that the session does not override.
+    fn beside(&self, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
         let refused = self.refused.lock();
         let defaults = self
             .wanted
             .iter()
-            .filter(|(key, _)| !refused.contains(*key));
+            .filter(|(key, _)| !refused.contains(*key) && !own.contains_key(*key));
         defaults
-            .chain(own)
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect()
     }

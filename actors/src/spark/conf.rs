@@ -4,10 +4,22 @@ use std::collections::BTreeMap;
 
 use libra_proto::spark::config_request::{GetAll, GetOption, Operation, Set, operation::OpType};
 use libra_proto::spark::{ConfigRequest, ConfigResponse, KeyValue};
+use tonic::Request;
+use tonic::metadata::MetadataValue;
 
 use super::client::Rpc;
 use super::error::{SparkError, SparkErrorKind};
 use super::session::SparkSession;
+
+/// The request header that tells the plug-in that the settings of a request are the operator's.
+pub(super) const DEFAULTS_HEADER: &str = "libra-defaults";
+
+/// Who has chosen the settings of a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Author {
+    Session,
+    Operator,
+}
 
 impl SparkSession {
     /// Keeps the session alive in Spark, and checks that Spark was not restarted.
@@ -19,14 +31,14 @@ impl SparkSession {
     /// values, but lacks keys that have no value.
     pub async fn config_get(&self, keys: &[&str]) -> Result<BTreeMap<String, String>, SparkError> {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        self.config(OpType::GetOption(GetOption { keys }))
+        self.config(OpType::GetOption(GetOption { keys }), Author::Session)
             .await
             .map(values)
     }
 
     /// All settings that were set in the session or for its driver, without default values.
     pub async fn get_all(&self) -> Result<BTreeMap<String, String>, SparkError> {
-        self.config(OpType::GetAll(GetAll { prefix: None }))
+        self.config(OpType::GetAll(GetAll { prefix: None }), Author::Session)
             .await
             .map(values)
     }
@@ -36,10 +48,27 @@ impl SparkSession {
     /// # Errors
     /// [`SparkErrorKind::Conf`] names the key that Spark refuses. The other keys may already be set.
     pub async fn config_set(&self, conf: &BTreeMap<String, String>) -> Result<(), SparkError> {
+        self.set_as(conf, Author::Session).await
+    }
+
+    /// Like [`Self::config_set`], for the values of `spark.config`. The plug-in then allows them for all users, also for
+    /// keys that are locked while rights are on.
+    pub(crate) async fn config_set_defaults(
+        &self,
+        conf: &BTreeMap<String, String>,
+    ) -> Result<(), SparkError> {
+        self.set_as(conf, Author::Operator).await
+    }
+
+    async fn set_as(
+        &self,
+        conf: &BTreeMap<String, String>,
+        author: Author,
+    ) -> Result<(), SparkError> {
         if conf.is_empty() {
             return Ok(());
         }
-        match self.config(set(conf)).await {
+        match self.config(set(conf), author).await {
             Ok(response) => {
                 // For example, the plug-in says which settings it has ignored.
                 for warning in response.warnings {
@@ -53,14 +82,18 @@ impl SparkSession {
         // Not every error names the refused key. So set the keys one by one, to find it.
         for (key, value) in conf {
             let one = BTreeMap::from([(key.clone(), value.clone())]);
-            self.config(set(&one))
+            self.config(set(&one), author)
                 .await
                 .map_err(|error| error.for_conf(key))?;
         }
         Ok(())
     }
 
-    async fn config(&self, operation: OpType) -> Result<ConfigResponse, SparkError> {
+    async fn config(
+        &self,
+        operation: OpType,
+        author: Author,
+    ) -> Result<ConfigResponse, SparkError> {
         let message = ConfigRequest {
             session_id: self.session_id(),
             client_observed_server_side_session_id: self.server_side_session_id(),
@@ -70,7 +103,13 @@ impl SparkSession {
             }),
             client_type: self.client_type(),
         };
-        let call = |mut rpc: Rpc, request| async move { rpc.config(request).await };
+        let call = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
+            if author == Author::Operator {
+                let value = MetadataValue::from_static("1");
+                request.metadata_mut().insert(DEFAULTS_HEADER, value);
+            }
+            rpc.config(request).await
+        };
         self.unary("Config", message, call).await
     }
 }

@@ -705,6 +705,7 @@ mod tests {
     use serde_json::{Value, from_slice, from_value};
     use tonic::metadata::MetadataMap;
 
+    use super::super::conf::DEFAULTS_HEADER;
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedRights, Revision};
     use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, USER_HEADER};
     use super::super::session_state as session;
@@ -729,7 +730,7 @@ mod tests {
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
                 MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, LOCKS_HEADER, REUSE_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, LOCKS_HEADER, REUSE_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<Hello>("hello");

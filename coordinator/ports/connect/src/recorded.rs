@@ -109,7 +109,7 @@ impl Connect {
             if let Some(key) = keys().find(|key| is_job_property(key)) {
                 return Err(status::of_spark(&cannot_set(key)).into());
             }
-            self.service.check_catalog_settings(&call.caller, keys())?;
+            self.service.check_locked_settings(&call.caller, keys())?;
         }
         let response = self.forward(call, message).await?;
         if is_change {

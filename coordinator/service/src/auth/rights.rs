@@ -7,7 +7,7 @@ use futures::future::join_all;
 use libra_actors::spark::{
     CatalogObject, Client, ClientOptions, GrantAnswer, GrantMessage, GrantRequest,
 };
-use libra_config::{Launch, Manager};
+use libra_config::{Launch, Manager, why_locked};
 use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
     applied, command,
@@ -25,9 +25,6 @@ pub const ALL: &str = "ALL";
 
 /// Maximum length of a grant's text. Every node and every Spark server keeps all grants in memory.
 const MAX_GRANT_BYTES: usize = 4_096;
-
-/// Settings with this prefix define catalogs, and so decide which table a name refers to.
-const CATALOG_SETTINGS: &str = "spark.sql.catalog.";
 
 /// Conditions for a list of grants. `None` matches all.
 #[derive(Debug, Clone, Copy, Default)]
@@ -283,20 +280,22 @@ impl Service {
         is_owned && caller.may_run().is_ok() && !self.statement_access(caller).is_reader
     }
 
-    /// Refuses settings that would make table names refer to other tables, because rights depend on these names.
+    /// Refuses the settings with which a user could get around rights, such as the definition of a catalog.
     ///
     /// # Errors
     /// When the caller may not set one of the keys.
-    pub fn check_catalog_settings<'a>(
+    pub fn check_locked_settings<'a>(
         &self,
         caller: &Caller,
         mut keys: impl Iterator<Item = &'a String>,
     ) -> Result<(), ServiceError> {
-        match keys.find(|key| key.starts_with(CATALOG_SETTINGS)) {
-            Some(key) if self.checks_rights(caller) && caller.may_administer().is_err() => {
+        match keys.find_map(|key| Some((key, why_locked(key)?))) {
+            Some((key, reason))
+                if self.checks_rights(caller) && caller.may_administer().is_err() =>
+            {
                 Err(forbidden(format!(
-                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}` while rights are checked. An administrator can \
-                     set it for the Spark server",
+                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}`, which {reason}. While rights are checked, only \
+                     an administrator may do that",
                     caller.user()
                 )))
             }

@@ -112,7 +112,7 @@ impl Service {
         self.refuse_while_draining()?;
         let config = self.config();
         validate(&new, self.is_exclusive(group).then_some(&config.spark))?;
-        self.check_catalog_settings(caller, new.conf.keys())?;
+        self.check_locked_settings(caller, new.conf.keys())?;
         if self.mode(caller).await? != Mode::Isolated {
             return Err(ServiceError::mode_shared());
         }

@@ -220,7 +220,7 @@ impl Service {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        self.check_catalog_settings(caller, new.conf.keys())?;
+        self.check_locked_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
         let host = if new.thrift.is_some() && is_exclusive {

@@ -70,12 +70,16 @@ CALLS = [
 ]
 
 
+# The settings about writing that users may not change while rights are on.
+LOCKED = {"spark.sql.hive.caseSensitiveInferenceMode", "spark.sql.hive.initializeMetastoreFormatClasses"}
+
+
 class Rights:
     COUNTED = "statements under rights"
     SETTING = f"{PLACES} The owner has OWN on the schema, and PATH on both folders. A stranger tries each line first."
 
     def __init__(self, setup):
-        self.setup, self.settings = setup, Settings(setup)
+        self.setup, self.settings = setup, Settings(setup, without=LOCKED)
         setup.first.admin("settings", "set", "rights", "on")
         setup.first.admin("rights", "grant", "PATH", setup.url_of(f"{setup.folder}/folders"), "--to", "alice")
 

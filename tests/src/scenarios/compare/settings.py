@@ -80,9 +80,9 @@ def of_hadoop(setup):
 
 
 class Settings:
-    def __init__(self, setup):
+    def __init__(self, setup, without=()):
         others = [(key, value) for key, values in OTHER_VALUES.items() for value in values]
-        self.lists = [of_spark(setup), of_hadoop(setup), others]
+        self.lists = [[it for it in of_spark(setup) if it[0] not in without], of_hadoop(setup), others]
 
     def draw(self, dice):
         """A key and a value. Spark's list is by far the longest, and must not crowd out the others."""

@@ -133,8 +133,8 @@ def sit_down(kind, address, user):
     """Opens a session with a view and a secret. PySpark also uploads rows."""
     client = kind(address, user, TOKENS[user])
     client.run(f"CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT '{client.name}' AS name")
-    # The plug-in encrypts both. Spark shows no secret setting to clients, so this one has an effect that they can see.
-    client.run("SET spark.sql.columnNameOfCorruptRecord=secret")
+    # The plug-in encrypts both. Spark shows no secret setting to clients, but it substitutes it into their SQL.
+    client.run(f"SET my.secret={client.name}")
     client.run(f"DECLARE OR REPLACE my_password STRING DEFAULT 'of-{client.name}'")
     if kind is PySpark:
         client.spark.conf.set("spark.sql.session.localRelationCacheThreshold", 1000)
@@ -143,7 +143,7 @@ def sit_down(kind, address, user):
 
 
 def check_session(client):
-    name = "from_json(name, 'n INT, secret STRING').secret"
+    name = "if(name = '${my.secret}', name, 'no secret')"
     found = client.run(f"SELECT concat_ws(' ', {name}, my_password, current_user(), current_timezone()) FROM mine")
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):

@@ -59,6 +59,15 @@ async fn real_each_kind_of_statement_needs_its_right() -> Result<()> {
 }
 
 #[tokio::test]
+async fn real_a_reader_cannot_change_what_a_view_means() -> Result<()> {
+    let spark = start_spark().await?;
+    let node =
+        Libra::on(&spark.endpoint()).set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad");
+    run_with_rights(node, "real/rights/definitions.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
     let spark = SparkServer::builder()
         .with_plugin()

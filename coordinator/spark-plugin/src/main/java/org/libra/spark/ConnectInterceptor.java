@@ -24,6 +24,7 @@ import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.ConnectToken;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
+import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.TableSettings;
 import org.slf4j.Logger;
@@ -177,6 +178,7 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
+        SessionSettings.onRequest(message, headers);
         ResultReuse.onRequest(message, headers, pool);
         super.onMessage(message);
       }

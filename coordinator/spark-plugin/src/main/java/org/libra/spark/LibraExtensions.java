@@ -40,6 +40,7 @@ import org.libra.spark.tables.RegisterCancellableWrites;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
+import org.libra.spark.views.MetricViews;
 import scala.Option;
 import scala.runtime.BoxedUnit;
 
@@ -88,6 +89,8 @@ final class LibraExtensions {
         (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
     extensions.injectParser(
         (session, parser) -> JdbcMetadata.wrapParser(parser, (SparkSession) session));
+    extensions.injectParser((session, parser) -> MetricViews.wrapParser(parser));
+    extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session));
     extensions.injectCheckRule(
         session ->
             plan -> {
@@ -99,7 +102,7 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(
         session -> new CheckTableFormatRights((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
-    extensions.injectHintResolutionRule(session -> new RecordSchemaOwner((SparkSession) session));
+    extensions.injectPostHocResolutionRule(session -> new RecordSchemaOwner());
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {

@@ -10,7 +10,9 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
+import org.libra.spark.reuse.UnknownExtensions;
 import org.libra.spark.rights.ConnectToken;
+import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
@@ -56,6 +58,26 @@ final class Promises {
     }
     if (Grants.current().mode == Grants.Mode.ON) {
       all.addAll(checkRights(context.conf()));
+    }
+    List<String> refusals = RightsCheck.reportedWithoutGrant();
+    if (Grants.current().mode == Grants.Mode.REPORT && !refusals.isEmpty()) {
+      all.add(
+          new PromiseReport(
+              "The mode report lists what rights would refuse",
+              "limited",
+              "no grant allows these: " + String.join("; ", refusals),
+              "change these statements before you turn rights on (deploy/docs/rights.md)"));
+    }
+    Set<String> extensions = UnknownExtensions.of(context.conf());
+    if (!extensions.isEmpty()) {
+      all.add(
+          new PromiseReport(
+              "Equal queries share their result",
+              "limited",
+              "no result is reused, because it would skip the checks of the extension "
+                  + String.join(" and ", extensions),
+              "if it neither checks nor filters queries, add it to "
+                  + UnknownExtensions.ALLOWED_KEY));
     }
     all.addAll(CoreScheduler.of(context).promiseReports());
     return all;

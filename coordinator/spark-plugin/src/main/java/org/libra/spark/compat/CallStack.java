@@ -107,6 +107,11 @@ public final class CallStack {
                 || method.toLowerCase(Locale.ROOT).contains("resolveview"));
   }
 
+  /** Returns whether the current thread is parsing the definition of a metric view. */
+  public static boolean isInMetricViewPlanner() {
+    return has(type -> type.endsWith(MetricViewNodes.PLANNER), (type, method) -> true);
+  }
+
   /**
    * Returns whether the stack contains a Spark command, a procedure call, or a catalog's {@code
    * refreshTable}. Looking up the table that a client wants to refresh does not count.

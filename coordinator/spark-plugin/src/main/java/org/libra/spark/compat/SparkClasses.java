@@ -91,6 +91,34 @@ public final class SparkClasses {
           "TypedFilter",
           "UnresolvedPolymorphicPythonUDTF");
 
+  /**
+   * The leaves of plans that need no right. They have their rows in the plan, take them from a plan
+   * that was checked, or only name the target of a command.
+   */
+  public static final Set<String> LEAVES_WITHOUT_STORED_DATA =
+      Set.of(
+          "CTERelationRef",
+          "CommandResult",
+          "DummyExpressionHolder",
+          "EmptyRelation",
+          "ExternalRDD",
+          "LocalRelation",
+          "LogicalRDD",
+          "MemoryPlan",
+          "OffsetHolder",
+          "OneRowRelation",
+          "PythonWorkerLogs",
+          "Range",
+          "ResolvedIdentifier",
+          "ResolvedInlineTable",
+          "ResolvedNamespace",
+          "ResolvedNonPersistentFunc",
+          "ResolvedPersistentFunc",
+          "ResolvedProcedure",
+          "ResolvedTempView",
+          "Transpose",
+          "UnionLoopRef");
+
   /** Built-in sources and sinks that touch no stored data, and so need no rights. */
   public static final Set<String> SOURCES_WITHOUT_STORED_DATA =
       Set.of(
@@ -105,6 +133,14 @@ public final class SparkClasses {
   /** Commands that make a function from a class in a jar. */
   public static final Set<String> CREATE_FUNCTION_COMMANDS =
       Set.of("CreateFunction", "CreateFunctionCommand");
+
+  /** Commands that set the folder of a schema. Spark resolves it against the warehouse. */
+  public static final Set<String> SCHEMA_LOCATION_COMMANDS =
+      Set.of(
+          "AlterDatabaseSetLocationCommand",
+          "CreateDatabaseCommand",
+          "CreateNamespace",
+          "SetNamespaceLocation");
 
   /** The class name prefix of all plan nodes that read a stream. */
   public static final String STREAM_SOURCE_PREFIX = "Streaming";

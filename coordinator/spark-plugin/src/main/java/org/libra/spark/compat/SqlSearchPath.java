@@ -2,6 +2,7 @@ package org.libra.spark.compat;
 
 import java.util.ArrayList;
 import java.util.List;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogManager;
 import scala.Option;
 import scala.Product;
@@ -19,6 +20,12 @@ public final class SqlSearchPath {
   static final String CURRENT_SCHEMA = CatalogManager.class.getName() + "$CurrentSchemaEntry$";
 
   private SqlSearchPath() {}
+
+  /** Returns whether the session has set a path, and Spark obeys it. */
+  public static boolean isInUse(SparkSession session) {
+    return Boolean.parseBoolean(session.conf().get("spark.sql.path.enabled", "false").strip())
+        && get(session.sessionState().catalogManager()) != null;
+  }
 
   /**
    * Returns the session's SQL search path as a list of multi-part schema names; null if the session

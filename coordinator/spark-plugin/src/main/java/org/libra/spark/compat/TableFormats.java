@@ -242,7 +242,7 @@ public final class TableFormats {
   }
 
   @SuppressWarnings("unchecked")
-  private static <E extends Throwable> E rethrow(Throwable error) throws E {
+  static <E extends Throwable> E rethrow(Throwable error) throws E {
     throw (E) error;
   }
 }

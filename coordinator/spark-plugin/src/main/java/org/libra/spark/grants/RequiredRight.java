@@ -13,7 +13,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
   public String describeDeniedAction() {
     String name = object.fullName();
     return switch (object.kind()) {
-      case COMMAND -> "run " + name;
+      case ACTION -> name;
       case CODE ->
           right == Right.CODE ? "run code of their own in Spark" : "grant or revoke the right CODE";
       case PATH ->
@@ -50,7 +50,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
    */
   public boolean isGrantable() {
     boolean isForAdministrators =
-        object.kind() == Securable.Kind.COMMAND
+        object.kind() == Securable.Kind.ACTION
             || (right == Right.OWN
                 && (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE));
     return !isForAdministrators

@@ -4,12 +4,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.StringJoiner;
-import java.util.regex.Pattern;
-import org.apache.hadoop.conf.Configuration;
-import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.Path;
-import org.apache.spark.SparkContext;
-import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.libra.spark.protocol.GrantMessages;
@@ -28,11 +22,9 @@ public record Securable(Kind kind, List<String> name, String owner) {
     TABLE,
     PATH,
     CODE,
-    /** A Spark command that only administrators may run. It cannot be granted. */
-    COMMAND
+    /** Something that only administrators may do. It cannot be granted. */
+    ACTION
   }
-
-  private static final Pattern URL_OF_FILE = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:/.*");
 
   /** Stands for all user code. {@link Right#CODE} is always granted on this one object. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
@@ -59,7 +51,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
    * database.
    */
   public static Securable path(String url) {
-    return new Securable(Kind.PATH, List.of(canonical(url)), "");
+    return new Securable(Kind.PATH, List.of(Locations.canonical(url)), "");
   }
 
   /** Returns the object for a data source that has no path, such as Kafka. */
@@ -69,7 +61,16 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   /** Returns the object for a command that only administrators may run. */
   public static Securable adminCommand(String name) {
-    return new Securable(Kind.COMMAND, List.of(name), "");
+    return adminAction("run " + name);
+  }
+
+  /**
+   * Returns the object for something that only administrators may do.
+   *
+   * @param action completes the sentence "bob may not …"
+   */
+  public static Securable adminAction(String action) {
+    return new Securable(Kind.ACTION, List.of(action), "");
   }
 
   /** Returns the catalog, schema, table or other object that a grant from Libra refers to. */
@@ -113,7 +114,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
 
   /** Returns the qualified SQL name, or the path. Empty for {@code CODE}. */
   public String fullName() {
-    if (kind == Kind.PATH || kind == Kind.COMMAND) {
+    if (kind == Kind.PATH || kind == Kind.ACTION) {
       return name.get(0);
     }
     StringJoiner parts = new StringJoiner(".");
@@ -140,24 +141,5 @@ public record Securable(Kind kind, List<String> name, String owner) {
           (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9') || letter == '_';
     }
     return isPlain ? part : "`" + part.replace("`", "``") + "`";
-  }
-
-  /**
-   * Returns a file's URL with scheme and host, and without a trailing slash. Other URLs stay as
-   * they are.
-   */
-  private static String canonical(String url) {
-    boolean isFile = url.startsWith("/") || URL_OF_FILE.matcher(url).matches();
-    if (!isFile) {
-      return url;
-    }
-    Configuration conf =
-        SparkContext$.MODULE$
-            .getActive()
-            .map(SparkContext::hadoopConfiguration)
-            .getOrElse(Configuration::new);
-    String path =
-        new Path(url).makeQualified(FileSystem.getDefaultUri(conf), new Path("/")).toString();
-    return path.endsWith("/") ? path.substring(0, path.length() - 1) : path;
   }
 }

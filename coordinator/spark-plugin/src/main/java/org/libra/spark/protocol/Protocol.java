@@ -143,6 +143,12 @@ public final class Protocol {
    */
   public static final String CANCEL_JOBS_ONLY_HEADER = "libra-cancel-jobs";
 
+  /**
+   * The gRPC header of a Config request that sets the operator's defaults, {@code spark.config}.
+   * Users may have these values although rights are on.
+   */
+  public static final String DEFAULT_SETTINGS_HEADER = "libra-defaults";
+
   /** The gRPC header with the {@link ReuseMessages.Request} of a query. */
   public static final String REUSE_HEADER = "libra-reuse-bin";
 

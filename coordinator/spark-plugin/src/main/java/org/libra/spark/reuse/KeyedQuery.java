@@ -4,6 +4,7 @@ import com.google.common.base.Throwables;
 import java.io.InterruptedIOException;
 import java.nio.channels.ClosedByInterruptException;
 import java.util.Map;
+import java.util.Set;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation$;
@@ -93,6 +94,10 @@ final class KeyedQuery {
     registry = LockStorage.current().registry();
     if (!Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip())) {
       return refuse(SWITCH_KEY + " is not true", parsed);
+    }
+    Set<String> extensions = UnknownExtensions.of(session.sparkContext().conf());
+    if (!extensions.isEmpty()) {
+      return refuse("Libra does not know the extension " + String.join(", ", extensions), parsed);
     }
     // Spark runs scripts while it analyzes them.
     if (parsed.exists(KeyedQuery::mayHaveEffects)) {
@@ -208,6 +213,7 @@ final class KeyedQuery {
    * that this is not the query's result.
    */
   private LogicalPlan skip(String equalOperation) {
+    first.checkFileAccess(session.sessionState().newHadoopConf());
     report = new Report(key, "", true, equalOperation);
     String column = Protocol.SKIPPED_COLUMN_PREFIX + operation;
     LogicalPlan plan =

@@ -8,6 +8,7 @@ import java.util.TimeZone;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.SerializationUtils;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.analysis.ResolvedInlineTable;
 import org.apache.spark.sql.catalyst.catalog.SQLFunction;
@@ -111,6 +112,15 @@ final class ResultKey {
    */
   String whole(Supplier<LogicalPlan> optimized) {
     return prefix + tables.hashOfPartitions(optimized);
+  }
+
+  /**
+   * Checks that Spark may still read the files of the key. Call this after {@link #whole}.
+   *
+   * @throws NotReusable if it may not
+   */
+  void checkFileAccess(Configuration hadoop) {
+    tables.access.check(hadoop);
   }
 
   private void addSettings(SparkSession session) {

@@ -46,6 +46,8 @@ final class TableStates {
   private static final Set<String> UNSAFE_OPTIONS =
       Set.of("ignorecorruptfiles", "ignoremissingfiles", "avroschemaurl", "rowvalidationxsdpath");
 
+  final FileAccess access = new FileAccess();
+
   private final Digest digest;
   private final SQLConf settings;
   private final LockRegistryClient registry;
@@ -88,6 +90,7 @@ final class TableStates {
       addFileIndex(relation.fileFormat().getClass(), relation.location());
     } else {
       digest.add(relation.location().rootPaths(), snapshot);
+      access.addFolders(CollectionConverters.asJava(relation.location().rootPaths()));
     }
   }
 
@@ -104,6 +107,8 @@ final class TableStates {
           : NotReusable.unknown(relation.table().getClass());
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
+    String folder = TableFormats.callGetterChain(relation.table(), "table", "location");
+    access.addFolders(List.of(new Path(folder)));
   }
 
   private void addOptions(Map<String, String> options) {
@@ -148,11 +153,12 @@ final class TableStates {
     }
   }
 
-  private static Set<String> filesOf(FileIndex index) {
+  private Set<String> filesOf(FileIndex index) {
     Set<String> files = new TreeSet<>();
     for (PartitionDirectory folder :
         CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
       for (FileStatusWithMetadata file : CollectionConverters.asJava(folder.files())) {
+        access.addFile(file.getPath());
         files.add(
             List.of(file.getPath(), file.getLen(), file.getModificationTime(), folder.values())
                 .toString());

@@ -282,7 +282,19 @@ final class CommandRights {
           Right.PATH, PATH,
           Right.CODE, CODE);
 
+  /** Commands whose query is a text. Spark analyzes it only while the command runs. */
+  private static final Set<String> WITH_QUERY_AS_TEXT =
+      Set.of("CreateMetricViewCommand", "CreateSQLFunctionCommand");
+
   private CommandRights() {}
+
+  /**
+   * Returns whether the check of a command covers all plans that the command analyzes and runs.
+   * Otherwise each of these plans is checked by itself.
+   */
+  static boolean coversInnerPlans(String command) {
+    return of(command) != null && !WITH_QUERY_AS_TEXT.contains(command);
+  }
 
   /** Returns whether any user may run the command, whatever its target. */
   static boolean isFree(String command) {

@@ -8,13 +8,17 @@ import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import org.apache.spark.connect.proto.DropGlobalTempView;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
+import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.compat.ConnectMessages;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.views.GlobalTempViews;
 import org.sparkproject.connect.protobuf.Any;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.CodedInputStream;
@@ -81,11 +85,12 @@ public final class ConnectPlanInspector {
         // plan whose rights could be checked.
         needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
-        needs.add(
-            new RequiredRight(
-                caller,
-                Right.PATH,
-                Securable.path((String) message.getField(field(message, "path")))));
+        Locations.ofServer()
+            .resolve((String) message.getField(field(message, "path")))
+            .forEach(folder -> needs.add(new RequiredRight(caller, Right.PATH, folder)));
+      } else if (message instanceof DropGlobalTempView drop) {
+        SparkSession server = SparkSession.getDefaultSession().get();
+        needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
       } else if (type.equals(ConnectMessages.PIPELINE_COMMAND)) {
         needs.add(new RequiredRight(caller, Right.OWN, Securable.adminCommand("pipelines")));
       }

@@ -2,16 +2,18 @@ package org.libra.spark.rights;
 
 import java.util.List;
 import java.util.Map;
-import org.apache.spark.sql.catalyst.analysis.UnresolvedNamespace;
+import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.CreateNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
+import org.apache.spark.sql.execution.command.CreateDatabaseCommand;
+import org.libra.spark.common.Catalogs;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Securable;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Records the creator of a schema in a property of the schema.
@@ -22,32 +24,24 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class RecordSchemaOwner extends Rule<LogicalPlan> {
   static final String OWNER = "libra.owner";
 
-  private final SparkSession session;
-
-  public RecordSchemaOwner(SparkSession session) {
-    this.session = session;
-  }
-
+  /** Runs after the analysis, so that it sees each way to write a name in the same form. */
   @Override
   @SuppressWarnings("unchecked")
   public LogicalPlan apply(LogicalPlan plan) {
     String user = Caller.current().name();
+    if (user.isEmpty()) {
+      return plan;
+    }
     if (plan instanceof CreateNamespace create
-        && !user.isEmpty()
-        && isInSparksCatalog(create.name())) {
+        && create.name() instanceof ResolvedNamespace schema
+        && schema.catalog().name().equals(Catalogs.SESSION_CATALOG)) {
       return create.copy(
           create.name(), create.ifNotExists(), create.properties().updated(OWNER, user));
     }
-    return plan;
-  }
-
-  private boolean isInSparksCatalog(LogicalPlan name) {
-    if (!(name instanceof UnresolvedNamespace)) {
-      return false;
+    if (plan instanceof CreateDatabaseCommand create) {
+      return CaseClass.copy(create, "props", create.props().updated(OWNER, user));
     }
-    List<String> parts =
-        CollectionConverters.asJava(((UnresolvedNamespace) name).multipartIdentifier());
-    return new ObjectNames(session).schema(parts).name().get(0).equals("spark_catalog");
+    return plan;
   }
 
   /** Returns the owner of a schema; null if that is not known. */

@@ -8,6 +8,7 @@ import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -24,7 +25,9 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.PlanExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.DropNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
+import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.MapPartitions;
 import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
@@ -37,10 +40,15 @@ import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
+import org.apache.spark.sql.execution.command.AlterTableSetLocationCommand;
+import org.apache.spark.sql.execution.command.DropDatabaseCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.command.ShowColumnsCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
@@ -52,14 +60,23 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.sources.DataSourceRegister;
+import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.settings.SettingRules;
+import org.libra.spark.views.GlobalTempViews;
+import org.libra.spark.views.MetricViews;
+import scala.Function1;
 import scala.Option;
 import scala.Product;
 import scala.Tuple2;
@@ -94,6 +111,17 @@ public final class RequiredRights {
   /** Matches the data source options that specify a data location. */
   private static final Pattern SOURCE_OPTIONS =
       Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
+
+  /** Matches the options that name another file or folder than that of the data. */
+  private static final Pattern FILE_OPTIONS =
+      Pattern.compile(
+          "avroSchemaUrl|rowValidationXSDPath|sourceArchiveDir", Pattern.CASE_INSENSITIVE);
+
+  /** Matches the classes of Hive's formats that read only the files in their table's folder. */
+  private static final Pattern HIVE_FORMATS =
+      Pattern.compile(
+          "org\\.apache\\.hadoop\\.(mapred\\.(Text|SequenceFile)|hive\\.ql\\.io\\."
+              + "(RCFile|avro\\.AvroContainer|orc\\.Orc|parquet\\.MapredParquet))InputFormat");
 
   /** Matches the table and schema properties that specify a file location. */
   private static final Pattern PLACES =
@@ -139,6 +167,15 @@ public final class RequiredRights {
    */
   private int demanded;
 
+  /** How the command that is being added completes its paths; null for the session's default. */
+  private Locations locations;
+
+  /** The folder of the managed table whose partitions that command places; otherwise null. */
+  private Securable tableFolder;
+
+  private boolean hasViewOfOthers;
+  private boolean hasMetricView;
+
   public RequiredRights(SparkSession session, Grants grants) {
     this.session = session;
     this.grants = grants;
@@ -173,6 +210,7 @@ public final class RequiredRights {
 
   /** Returns the required rights that the user lacks. */
   public List<RequiredRight> missing() {
+    addSessionSettings(Caller.current());
     List<RequiredRight> missing = new ArrayList<>();
     // A read-only token is checked in each mode. But unless rights are on, it may read all tables,
     // also inside the views of others.
@@ -188,6 +226,40 @@ public final class RequiredRights {
     }
     missing.removeIf(this::isAllowed);
     return missing;
+  }
+
+  /**
+   * Refuses a session whose settings could change what the plan reads or writes. A plan that needs
+   * no right is exempt, so RESET always works.
+   */
+  private void addSessionSettings(Caller caller) {
+    if (needs.isEmpty() || caller.isAdmin() || grants.mode == Grants.Mode.OFF) {
+      return;
+    }
+    SessionSettings.restricted(session)
+        .forEach(
+            (key, verdict) -> {
+              boolean isLocked = verdict.access() == SettingRules.Access.LOCKED;
+              if (isLocked || hasViewOfOthers) {
+                refuse(
+                    "%s while the session has the setting %s, which %s (RESET removes it)"
+                        .formatted(
+                            isLocked ? "use tables or files" : "read a view of another owner",
+                            key,
+                            verdict.reason()),
+                    caller);
+              }
+            });
+    if (hasViewOfOthers && SqlSearchPath.isInUse(session)) {
+      refuse(
+          "read a view of another owner after SET PATH, which decides what a name in a view means",
+          caller);
+    }
+  }
+
+  /** Requires an administrator. {@code action} completes the sentence "bob may not …". */
+  private void refuse(String action, Caller caller) {
+    need(Right.OWN, Securable.adminAction(action), caller);
   }
 
   private boolean isAllowed(RequiredRight need) {
@@ -269,6 +341,10 @@ public final class RequiredRights {
       addView(view, caller);
       return;
     }
+    if (MetricViewNodes.isPlaceholder(plan) || MetricViewNodes.isResolved(plan)) {
+      addMetricView(plan, caller);
+      return;
+    }
     if (plan instanceof Command
         || plan instanceof InsertIntoStatement
         || SparkClasses.STREAM_WRITE_NODES.contains(plan.getClass().getSimpleName())) {
@@ -280,15 +356,44 @@ public final class RequiredRights {
       add(children.next(), caller);
     }
     addAll(plan.expressions(), caller);
+    if (hasMetricView && plan.expressions().exists(MetricViews::readsHiddenColumn)) {
+      refuse("use a column of a metric view's source that is not one of its dimensions", caller);
+    }
+  }
+
+  /** Adds the rights for reading a metric view. They are those of an ordinary view. */
+  private void addMetricView(LogicalPlan node, Caller caller) {
+    hasMetricView = true;
+    LogicalPlan body = MetricViews.body(node);
+    add(body, caller);
+    if (MetricViews.isBody(body)) {
+      return;
+    }
+    // Spark has resolved the definition in the reader's session: rights were off then, or the
+    // plug-in does not support its measures.
+    TableIdentifier name = MetricViewNodes.name(node);
+    Securable view = named(name, null);
+    need(Right.SELECT, view, caller);
+    if (grants.requiresRightsCheck(Caller.current())) {
+      String action = "read the metric view " + view + ", whose measures Libra cannot check";
+      refuse(action, caller);
+      refuse(action, grants.lookUpUser(CatalogEntry.load(view, session).owner()));
+    }
   }
 
   /**
    * Adds the rights for reading a view. A persistent view's query needs the rights of the view's
-   * owner. A temporary view's query needs those of the caller.
+   * owner. A temporary view's query needs those of the caller, and if another user has shared it,
+   * those of that user too.
    */
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
       add(view.child(), caller);
+      String creator = view.desc().owner();
+      if (GlobalTempViews.isGlobal(view.desc().identifier(), session)
+          && !creator.equals(caller.name())) {
+        add(view.child(), grants.lookUpUser(creator));
+      }
       return;
     }
     table(view.desc(), Right.SELECT, caller);
@@ -297,7 +402,11 @@ public final class RequiredRights {
         isChecked
             ? PresentOwners.userOfView(view.desc(), session)
             : TableObjects.userOfView(view.desc());
-    add(view.child(), owner == null || owner.isEmpty() ? caller : grants.lookUpUser(owner));
+    boolean hasOwner = owner != null && !owner.isEmpty();
+    hasViewOfOthers |= hasOwner && !owner.equals(Caller.current().name());
+    Caller user = hasOwner ? grants.lookUpUser(owner) : caller;
+    add(view.child(), user);
+    MetricViews.measuresOf(view).forEach(measure -> add(measure, user));
   }
 
   private void add(Expression expression, Caller caller) {
@@ -338,11 +447,17 @@ public final class RequiredRights {
       stream(microBatch.relation(), caller);
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
-    } else if (plan instanceof ResolvedTable || plan instanceof ResolvedPersistentView) {
+    } else if (plan instanceof ResolvedTable
+        || plan instanceof ResolvedPersistentView
+        || isViewOfIceberg(plan)) {
       // The statement reads only the metadata of this table or view. That needs SELECT too.
       target(plan, new Demand(Right.SELECT, false), caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       stream((Product) plan, caller);
+    } else if (plan instanceof LeafNode
+        && plan.resolved()
+        && !SparkClasses.LEAVES_WITHOUT_STORED_DATA.contains(plan.getClass().getSimpleName())) {
+      refuse("read from " + plan.nodeName() + ", which Libra does not know", caller);
     }
   }
 
@@ -366,6 +481,7 @@ public final class RequiredRights {
         table = it;
       } else if (value instanceof org.apache.spark.sql.execution.datasources.DataSource it) {
         isKnown = true;
+        addedOptions(it.options(), it.catalogTable(), caller);
         if (it.catalogTable().isDefined()) {
           table(it.catalogTable().get(), Right.SELECT, caller);
         } else {
@@ -403,15 +519,19 @@ public final class RequiredRights {
     }
     Product product = (Product) command;
     Demand demand = right == Right.CREATE ? toCreate(product) : new Demand(right, false);
-    if (addDeltaCommand(command, name, demand, caller)) {
+    needs.addAll(GlobalTempViews.toRun(command, caller, session));
+    if (addDeltaCommand(command, name, demand, caller) || dropsMissingSchema(command)) {
       return;
     }
-    for (int i = 0; i < product.productArity(); i++) {
-      element(product.productElementName(i), product.productElement(i), demand, caller);
-    }
-    if (command instanceof InsertIntoHadoopFsRelationCommand insert
-        && insert.catalogTable().isEmpty()) {
-      path(insert.outputPath().toString(), caller);
+    addFields(command, demand, caller);
+    if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
+      addedOptions(insert.options(), insert.catalogTable(), caller);
+      if (insert.catalogTable().isEmpty()) {
+        path(insert.outputPath().toString(), caller);
+      }
+    } else if (command instanceof ShowColumnsCommand show && show.databaseName().isDefined()) {
+      TableIdentifier table = new TableIdentifier(show.tableName().table(), show.databaseName());
+      identifier(table, demand, "", caller);
     } else if (command instanceof CreateTempViewUsing view) {
       options(view.options(), caller);
     } else if (command instanceof SaveIntoDataSourceCommand save) {
@@ -432,6 +552,68 @@ public final class RequiredRights {
     } else if (command instanceof WriteToStream stream) {
       addStream(stream, caller);
     }
+  }
+
+  private void addFields(LogicalPlan command, Demand demand, Caller caller) {
+    Locations outer = locations;
+    Securable outerFolder = tableFolder;
+    selectLocations(command);
+    for (int i = 0; i < command.productArity(); i++) {
+      String name = command.productElementName(i);
+      // In SHOW COLUMNS, the schema is only a part of the table's name.
+      if (!(command instanceof ShowColumnsCommand && name.equals("databaseName"))) {
+        element(name, command.productElement(i), demand, caller);
+      }
+    }
+    locations = outer;
+    tableFolder = outerFolder;
+  }
+
+  /** Notes how Spark completes the paths of a command. */
+  private void selectLocations(LogicalPlan command) {
+    locations = null;
+    tableFolder = null;
+    TableIdentifier partitioned = null;
+    if (command instanceof AlterTableAddPartitionCommand add
+        && add.partitionSpecsAndLocs().exists(it -> it._2().isDefined())) {
+      partitioned = add.tableName();
+    } else if (command instanceof AlterTableSetLocationCommand set
+        && set.partitionSpec().isDefined()) {
+      partitioned = set.tableName();
+    } else if (SparkClasses.SCHEMA_LOCATION_COMMANDS.contains(command.nodeName())) {
+      locations = Locations.below(new Path(session.sessionState().conf().warehousePath()));
+    }
+    for (int i = 0; i < command.productArity(); i++) {
+      if (command.productElementName(i).equals("isLocal") && (Boolean) command.productElement(i)) {
+        locations = Locations.LOCAL;
+      }
+    }
+    if (partitioned != null) {
+      try {
+        CatalogTable table = catalog().getTableMetadata(partitioned);
+        Path folder = new Path(table.location());
+        locations = Locations.below(folder);
+        tableFolder =
+            table.tableType() == CatalogTableType.MANAGED()
+                ? Securable.path(folder.toString())
+                : null;
+      } catch (AnalysisException missing) {
+        throw Errors.throwUnchecked(missing);
+      }
+    }
+  }
+
+  /** Returns whether the command is a DROP SCHEMA IF EXISTS that finds nothing to do. */
+  private boolean dropsMissingSchema(LogicalPlan command) {
+    if (command instanceof DropDatabaseCommand drop) {
+      return drop.ifExists() && !catalog().databaseExists(drop.databaseName());
+    }
+    return command instanceof DropNamespace drop
+        && drop.ifExists()
+        && drop.namespace() instanceof ResolvedNamespace schema
+        && schema.catalog() instanceof SupportsNamespaces schemas
+        && !schemas.namespaceExists(
+            CollectionConverters.asJava(schema.namespace()).toArray(String[]::new));
   }
 
   /**
@@ -798,6 +980,10 @@ public final class RequiredRights {
     if (!storage.properties().equals(known.properties())) {
       options(storage.properties(), caller);
     }
+    if (!storage.inputFormat().equals(known.inputFormat())
+        && storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
+      need(Right.CODE, Securable.ALL_CODE, caller);
+    }
   }
 
   /**
@@ -846,6 +1032,9 @@ public final class RequiredRights {
   }
 
   private void table(LogicalRelation relation, Right right, Caller caller) {
+    if (relation.relation() instanceof HadoopFsRelation files) {
+      addedOptions(files.options(), relation.catalogTable(), caller);
+    }
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), right, caller);
     } else if (!(relation.relation() instanceof HadoopFsRelation files
@@ -861,6 +1050,7 @@ public final class RequiredRights {
   }
 
   private void table(DataSourceV2Relation relation, Right right, Caller caller) {
+    relation.options().forEach((key, value) -> option(key, value, caller));
     if (relation.catalog().isDefined() && relation.identifier().isDefined()) {
       Identifier identifier = relation.identifier().get();
       table(TableObjects.of(relation.catalog().get(), identifier, relation.table()), right, caller);
@@ -902,15 +1092,51 @@ public final class RequiredRights {
   }
 
   private void paths(Seq<Path> paths, Caller caller) {
-    CollectionConverters.asJava(paths).forEach(path -> path(path.toString(), caller));
+    // Spark has completed these paths, and expanded their globs.
+    CollectionConverters.asJava(paths)
+        .forEach(path -> need(Right.PATH, Securable.path(path.toString()), caller));
   }
 
   private void path(String url, Caller caller) {
-    need(Right.PATH, Securable.path(url), caller);
+    for (Securable object : (locations == null ? sessionLocations() : locations).resolve(url)) {
+      // The owner of a managed table needs no grant for the table's own folder.
+      if (tableFolder == null
+          || !object.grantKeysOfSelfAndParents().contains(tableFolder.grantKey())) {
+        need(Right.PATH, object, caller);
+      }
+    }
+  }
+
+  private Locations sessionLocations() {
+    String own = session.sessionState().conf().getConfString("fs.defaultFS", null);
+    return own == null ? Locations.ofServer() : Locations.ofServer().and(own);
   }
 
   private void options(Map<?, ?> options, Caller caller) {
     places(options, SOURCE_OPTIONS, caller);
+    addedOptions(options, Option.empty(), caller);
+  }
+
+  /** Checks the options of a reader or writer, apart from those that its table has itself. */
+  private void addedOptions(Map<?, ?> options, Option<CatalogTable> table, Caller caller) {
+    for (var option : CollectionConverters.asJava(options).entrySet()) {
+      String key = option.getKey().toString();
+      Function1<Tuple2<String, String>, Object> isEqual =
+          it -> it._1().equalsIgnoreCase(key) && it._2().equals(option.getValue());
+      if (!table.exists(
+          it -> it.storage().properties().exists(isEqual) || it.properties().exists(isEqual))) {
+        option(key, String.valueOf(option.getValue()), caller);
+      }
+    }
+  }
+
+  private void option(String key, String value, Caller caller) {
+    SettingRules.Verdict verdict = SettingRules.ofOption(key);
+    if (FILE_OPTIONS.matcher(key).matches()) {
+      path(value, caller);
+    } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
+      refuse("use the option " + key + ", which " + verdict.reason(), caller);
+    }
   }
 
   private void places(Map<?, ?> settings, Pattern keys, Caller caller) {

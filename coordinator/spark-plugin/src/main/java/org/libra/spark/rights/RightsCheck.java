@@ -18,6 +18,7 @@ import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.UserCode;
 import org.libra.spark.compat.CallStack;
@@ -26,6 +27,8 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.settings.SettingRules;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.ServerCall;
@@ -45,11 +48,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** The SQLSTATE for "insufficient privilege". */
   private static final String SQL_STATE = "42501";
 
-  /**
-   * The prefix of the settings that define catalogs. Only administrators may set them, because they
-   * can point a table name at other data.
-   */
-  private static final String CATALOGS = "spark.sql.catalog.";
+  /** What rights would refuse although no grant helps, as sentences. Only the mode report adds. */
+  private static final Map<String, Boolean> NOT_GRANTABLE = BoundedMaps.withMaxSize(10);
 
   private static final String NOT_REPEATED =
       "The Spark server was lost while the query ran. The query contains code that may have had"
@@ -120,7 +120,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.current();
     if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
-      checkSetting(set.kv().get()._1(), grants, Caller.current());
+      checkSetting(set.kv().get()._1(), set.kv().get()._2().get(), session);
     }
     if (grants.requiresRightsCheck(Caller.current())) {
       RequiredRights needs = new RequiredRights(session, grants);
@@ -156,23 +156,38 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!grants.isEnforcedFor(caller)) {
       OperationTracker.recordMissingRights(missing);
+      missing.stream()
+          .filter(need -> need.object().kind() == Securable.Kind.ACTION)
+          .forEach(
+              need ->
+                  NOT_GRANTABLE.put(
+                      need.caller().name() + " may not " + need.describeDeniedAction(), true));
       return;
     }
     throw denied(missing, caller);
   }
 
+  /** Returns the last actions that the mode report has let through, and that no grant allows. */
+  public static List<String> reportedWithoutGrant() {
+    List<String> actions = new ArrayList<>();
+    NOT_GRANTABLE.forEach((action, ignored) -> actions.add(action));
+    return actions;
+  }
+
   /**
-   * Refuses a SET statement that would define a catalog. Clients can also change settings without
-   * SQL, but Libra's coordinator checks those requests.
+   * Refuses a SET statement for a locked setting. Clients can also change settings without SQL. The
+   * coordinator refuses those requests, and {@link RequiredRights} looks at the session again.
    */
-  private static void checkSetting(String key, Grants grants, Caller caller) {
-    if (key.startsWith(CATALOGS) && grants.isEnforcedFor(caller) && !caller.isAdmin()) {
-      String message =
-          caller.name()
-              + " may not set "
-              + key
-              + ". An administrator can set it for the Spark server.";
-      throw denied(message);
+  private static void checkSetting(String key, String value, SparkSession session) {
+    Grants grants = Grants.current();
+    Caller caller = Caller.current();
+    if (!grants.requiresRightsCheck(caller) || caller.isAdmin()) {
+      return;
+    }
+    SettingRules.Verdict verdict = SessionSettings.judge(key, value, session);
+    if (verdict.access() == SettingRules.Access.LOCKED) {
+      Securable action = Securable.adminAction("set " + key + ", which " + verdict.reason());
+      refuse(List.of(new RequiredRight(caller, Right.OWN, action)), grants, caller);
     }
   }
 
@@ -312,6 +327,6 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * For example, CREATE TABLE AS runs a nested INSERT.
    */
   private static boolean isPartOfCommand() {
-    return CallStack.isInCommandProcedureOrRefresh(name -> CommandRights.of(name) != null);
+    return CallStack.isInCommandProcedureOrRefresh(CommandRights::coversInnerPlans);
   }
 }

@@ -124,6 +124,7 @@ class ProtocolTest {
             Protocol.USER_HEADER,
             Protocol.CALLER_HEADER,
             Protocol.CANCEL_JOBS_ONLY_HEADER,
+            Protocol.DEFAULT_SETTINGS_HEADER,
             Protocol.LOCK_STORAGE_HEADER,
             Protocol.REUSE_HEADER);
     assertEquals(

@@ -10,13 +10,44 @@ import java.net.URL;
 import java.net.URLClassLoader;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
+import java.util.function.Predicate;
 import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedNode;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
+import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.libra.spark.compat.SparkClasses;
 
 class CommandRightsTest {
+  /** The leaves for which {@link RequiredRights} finds a table, a path or a data source. */
+  private static final Set<String> LEAVES_WITH_RIGHTS =
+      Set.of(
+          "DataSourceV2Relation",
+          "DataSourceV2ScanRelation",
+          "HiveTableRelation",
+          "LogicalRelation",
+          "ResolvedPersistentView",
+          "ResolvedTable",
+          "StreamingDataSourceV2Relation",
+          "StreamingDataSourceV2ScanRelation",
+          "StreamingExecutionRelation",
+          "StreamingRelation",
+          "StreamingRelationV2");
+
+  /** The leaves that Spark replaces before the checks, or adds after them. They stay refused. */
+  private static final Set<String> LEAVES_OF_OTHER_PHASES =
+      Set.of(
+          "InMemoryRelation",
+          "LogicalQueryStage",
+          "NonGroupingAggregateReference",
+          "SQLTableFunction",
+          "ScanBuilderHolder",
+          "V2ChangelogReference",
+          "V2TableReference");
+
   /**
    * A release of Spark with a new command must not pass unseen. Until it is in the lists, only
    * administrators run it.
@@ -51,42 +82,60 @@ class CommandRightsTest {
   /** Returns the commands of some jars that are not in exactly one list. */
   private static List<String> unknown(
       String classPath, String jars, ClassLoader loader, int moreKnownThan) throws IOException {
-    List<String> unknown = new ArrayList<>();
-    int known = 0;
+    List<String> commands = names(classPath, jars, loader, Command.class::isAssignableFrom);
+    assertTrue(commands.size() > moreKnownThan, commands.size() + " commands");
+    commands.removeIf(name -> CommandRights.isFree(name) != (CommandRights.of(name) != null));
+    return commands;
+  }
+
+  /** A leaf that is in no list may read data that Libra cannot see, so users cannot query it. */
+  @Test
+  void everyLeafOfSparkHasBeenReviewed() throws IOException {
+    List<String> leaves =
+        names(
+            System.getProperty("java.class.path"),
+            "spark-.*",
+            getClass().getClassLoader(),
+            type ->
+                LeafNode.class.isAssignableFrom(type)
+                    && !Command.class.isAssignableFrom(type)
+                    && !UnresolvedNode.class.isAssignableFrom(type));
+    assertTrue(leaves.size() > 30, leaves.size() + " leaves");
+    leaves.removeAll(SparkClasses.LEAVES_WITHOUT_STORED_DATA);
+    leaves.removeAll(LEAVES_WITH_RIGHTS);
+    leaves.removeAll(LEAVES_OF_OTHER_PHASES);
+    assertEquals(List.of(), leaves);
+  }
+
+  /** Returns the simple names of the concrete classes in some jars that pass a test. */
+  private static List<String> names(
+      String classPath, String jars, ClassLoader loader, Predicate<Class<?>> isWanted)
+      throws IOException {
+    List<String> names = new ArrayList<>();
     for (String path : classPath.split(File.pathSeparator)) {
       if (!new File(path).getName().matches(jars + "\\.jar")) {
         continue;
       }
       try (JarFile jar = new JarFile(path)) {
         for (JarEntry entry : jar.stream().toList()) {
-          Class<?> type = commandIn(entry.getName(), loader);
-          if (type == null) {
-            continue;
-          }
-          String name = type.getSimpleName().replace("$", "");
-          if (CommandRights.isFree(name) == (CommandRights.of(name) != null)) {
-            unknown.add(name);
-          } else {
-            known++;
+          Class<?> type = classIn(entry.getName(), loader);
+          if (type != null && !Modifier.isAbstract(type.getModifiers()) && isWanted.test(type)) {
+            names.add(type.getSimpleName().replace("$", ""));
           }
         }
       }
     }
-    assertTrue(known > moreKnownThan, known + " commands");
-    return unknown;
+    return names;
   }
 
-  /** The class of a command in this file of a jar; null if it is none. */
-  private static Class<?> commandIn(String file, ClassLoader loader) {
+  /** The class in this file of a jar; null if it has none that a plan could use. */
+  private static Class<?> classIn(String file, ClassLoader loader) {
     if (!file.matches("(org/apache/spark/sql|org/apache/iceberg/spark|io/delta)/.*\\.class")) {
       return null;
     }
     try {
       String name = file.substring(0, file.length() - ".class".length()).replace('/', '.');
-      Class<?> type = Class.forName(name, false, loader);
-      boolean isCommand =
-          Command.class.isAssignableFrom(type) && !Modifier.isAbstract(type.getModifiers());
-      return isCommand ? type : null;
+      return Class.forName(name, false, loader);
     } catch (ClassNotFoundException | LinkageError notForUse) {
       return null;
     }

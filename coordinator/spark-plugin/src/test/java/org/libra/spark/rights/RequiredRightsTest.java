@@ -1,12 +1,17 @@
 package org.libra.spark.rights;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
 import java.util.Collection;
+import java.util.List;
+import java.util.Locale;
 import java.util.stream.Collectors;
+import org.apache.hadoop.conf.Configuration;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -20,10 +25,12 @@ import org.libra.spark.protocol.CallerInfo;
 class RequiredRightsTest {
   private static LocalSpark spark;
   private static Path files;
+  private static Path tables;
 
   @BeforeAll
   static void start(@TempDir Path warehouse, @TempDir Path folder) {
     files = folder;
+    tables = warehouse;
     spark = LocalSpark.start(warehouse);
     spark.createAs(
         "alice",
@@ -63,7 +70,10 @@ class RequiredRightsTest {
     String all = names.stream().sorted().collect(Collectors.joining(", "));
     return all.isEmpty()
         ? "-"
-        : all.replace("spark_catalog.", "").replace("file:" + files, "/FILES");
+        : all.replace("spark_catalog.", "")
+            .replace("file:" + files, "/FILES")
+            .replace("" + files, "/FILES")
+            .replace("file:" + tables, "/WAREHOUSE");
   }
 
   @ParameterizedTest(name = "{0}")
@@ -108,6 +118,8 @@ class RequiredRightsTest {
           # Changes of objects
           DROP TABLE s.t                                              | OWN s.t
           DROP TABLE IF EXISTS s.missing                              | -
+          DROP SCHEMA IF EXISTS missing                               | -
+          DROP SCHEMA IF EXISTS s                                     | OWN SCHEMA s
           DROP VIEW s.by_alice                                        | OWN s.by_alice
           DROP SCHEMA s CASCADE                                       | OWN SCHEMA s
           ALTER TABLE s.t ADD COLUMN c INT                            | OWN s.t
@@ -117,6 +129,7 @@ class RequiredRightsTest {
           # Descriptions
           DESCRIBE TABLE s.t                                          | SELECT s.t
           SHOW CREATE TABLE s.t                                       | SELECT s.t
+          SHOW COLUMNS IN t FROM s                                    | SELECT s.t
           SHOW PARTITIONS s.p                                         | SELECT s.p
           SHOW TABLES IN s                                            | -
           SET spark.sql.ansi.enabled = false                          | -
@@ -127,6 +140,12 @@ class RequiredRightsTest {
           CREATE TEMPORARY VIEW n USING csv OPTIONS (path '/FILES')   | PATH /FILES
           ALTER TABLE s.own SET LOCATION '/FILES'                     | PATH /FILES
           ALTER TABLE s.p ADD PARTITION (day = 1) LOCATION '/FILES'   | OWN s.p, PATH /FILES
+          ALTER TABLE s.p ADD PARTITION (day = 1) LOCATION 'loc1'     | OWN s.p
+          ALTER TABLE s.p ADD PARTITION (day = 1) LOCATION '../t'     | OWN s.p, PATH /WAREHOUSE/s.db/t
+          CREATE SCHEMA n LOCATION 'n'                                | CREATE CATALOG spark_catalog, PATH /WAREHOUSE/n
+          LOAD DATA INPATH 'f' INTO TABLE s.own                       | PATH use the path 'f', because it is relative
+          LOAD DATA INPATH '/FILES/{a/b,c}' INTO TABLE s.own          | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other folders
+          SELECT * FROM s.own WITH ('avroSchemaUrl' = '/FILES')       | PATH /FILES
           # Code
           SELECT reflect('java.lang.Math', 'abs', 1)                  | CODE
           SELECT TRANSFORM (id) USING 'cat' FROM s.own                | CODE
@@ -138,6 +157,51 @@ class RequiredRightsTest {
         expected,
         list(rightsOf(sql).missing().stream().map(RequiredRightsTest::describe).toList()),
         sql);
+  }
+
+  /** The default file system is HDFS, but the warehouse is on the driver's disk. */
+  @ParameterizedTest(name = "{0}")
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          LOAD DATA INPATH '/data/f' INTO TABLE s.own                 |          | PATH hdfs://nn:9/data/f
+          LOAD DATA LOCAL INPATH '/data/f' INTO TABLE s.own           |          | PATH file:/data/f
+          INSERT OVERWRITE DIRECTORY '/data' USING csv SELECT 1       |          | PATH hdfs://nn:9/data
+          INSERT OVERWRITE LOCAL DIRECTORY '/data' USING csv SELECT 1 |          | PATH file:/data
+          INSERT OVERWRITE DIRECTORY 'file:///data' USING csv SELECT 1 |         | PATH file:/data
+          INSERT OVERWRITE DIRECTORY '/data' USING csv SELECT 1       | file:/// | PATH file:/data, PATH hdfs://nn:9/data
+          ALTER TABLE s.p ADD PARTITION (day = 1) LOCATION '/data'    |          | OWN s.p, PATH file:/data
+          ALTER SCHEMA of_bob SET LOCATION '/data'                    |          | PATH file:/data
+          """)
+  void aPathIsCheckedInTheFileSystemThatSparkUses(String sql, String ofSession, String expected)
+      throws Exception {
+    Configuration hadoop = spark.session().sparkContext().hadoopConfiguration();
+    hadoop.set("fs.defaultFS", "hdfs://nn:9");
+    try {
+      if (ofSession != null) {
+        spark.session().conf().set("fs.defaultFS", ofSession);
+      }
+      aStatementNeedsTheseRights(sql, expected);
+    } finally {
+      hadoop.set("fs.defaultFS", "file:///");
+      spark.session().conf().unset("fs.defaultFS");
+    }
+  }
+
+  @Test
+  void anOptionCannotChooseAnotherFileSystem() throws Exception {
+    for (String sql :
+        List.of(
+            "INSERT OVERWRITE DIRECTORY '/FILES' USING csv OPTIONS (fs.defaultFS 'file:///') SELECT"
+                + " 1",
+            "INSERT INTO s.own WITH ('fs.defaultFS' = 'file:///') VALUES (1)",
+            "SELECT * FROM s.own WITH ('fs.defaultFS' = 'file:///')",
+            "CREATE TABLE of_bob.n (id INT) USING csv OPTIONS (fs.defaultFS 'file:///')")) {
+      String missing = rightsOf(sql).missing().toString().toLowerCase(Locale.ROOT);
+      assertTrue(missing.contains("use the option fs.defaultfs"), sql + ": " + missing);
+    }
   }
 
   @ParameterizedTest(name = "{0}")

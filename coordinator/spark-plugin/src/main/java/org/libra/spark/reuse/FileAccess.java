@@ -1,0 +1,80 @@
+package org.libra.spark.reuse;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.Set;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.permission.FsAction;
+
+/**
+ * Checks that Spark may still read the files of a query, before the query gets a stored result. A
+ * change of permissions changes no file's size or time, so the result key does not show it.
+ */
+final class FileAccess {
+  /** These object stores have no permissions of files, and a check would cost one request each. */
+  private static final Set<String> OBJECT_STORES =
+      Set.of("s3", "s3a", "s3n", "gs", "wasb", "wasbs", "oss", "cos", "cosn", "obs");
+
+  /** Files, and the folders of tables whose files only their format knows. */
+  private final Set<Path> files = new HashSet<>();
+
+  private final Set<Path> folders = new HashSet<>();
+
+  void addFile(Path file) {
+    files.add(file);
+  }
+
+  void addFolders(Collection<Path> tables) {
+    folders.addAll(tables);
+  }
+
+  /**
+   * Asks the file systems.
+   *
+   * @throws NotReusable if Spark cannot read one of the files
+   */
+  void check(Configuration hadoop) {
+    try {
+      for (Path file : files) {
+        if (hasPermissions(file)) {
+          checkFile(file.getFileSystem(hadoop), file);
+        }
+      }
+      for (Path folder : folders) {
+        if (hasPermissions(folder)) {
+          checkFolder(folder.getFileSystem(hadoop), folder);
+        }
+      }
+    } catch (IOException error) {
+      throw new NotReusable("Spark cannot read one of its files");
+    }
+  }
+
+  private static boolean hasPermissions(Path path) {
+    return !OBJECT_STORES.contains(String.valueOf(path.toUri().getScheme()));
+  }
+
+  private static void checkFolder(FileSystem fileSystem, Path folder) throws IOException {
+    for (FileStatus entry : fileSystem.listStatus(folder)) {
+      if (entry.isDirectory()) {
+        checkFolder(fileSystem, entry.getPath());
+      } else {
+        checkFile(fileSystem, entry.getPath());
+      }
+    }
+  }
+
+  private static void checkFile(FileSystem fileSystem, Path file) throws IOException {
+    if (!fileSystem.getUri().getScheme().equals("file")) {
+      fileSystem.access(file, FsAction.READ);
+    } else if (!Files.isReadable(java.nio.file.Path.of(file.toUri().getPath()))) {
+      // Hadoop's own check of a local file starts a process, and ignores ACLs.
+      throw new IOException(file + " is not readable");
+    }
+  }
+}

@@ -1,0 +1,81 @@
+package org.libra.spark.settings;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.spark.connect.proto.ConfigRequest;
+import org.apache.spark.connect.proto.KeyValue;
+import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.internal.SQLConf$;
+import org.libra.spark.protocol.Protocol;
+import org.libra.spark.settings.SettingRules.Access;
+import org.libra.spark.settings.SettingRules.Verdict;
+import org.sparkproject.connect.grpc.Metadata;
+
+/**
+ * Finds the restricted settings in which a session differs from what the operator has configured.
+ *
+ * <p>It is not enough to refuse SET. A session can have a setting from before rights were turned
+ * on, from a restore on another server, or from an administrator who shares the session.
+ */
+public final class SessionSettings {
+  private static final Metadata.Key<String> HEADER =
+      Metadata.Key.of(Protocol.DEFAULT_SETTINGS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+
+  /** The keys and values of the coordinators' {@code spark.config}. */
+  private static final Set<List<String>> DEFAULTS = ConcurrentHashMap.newKeySet();
+
+  private SessionSettings() {}
+
+  /** Call this for each Spark Connect request. It notes the defaults that a coordinator sets. */
+  public static void onRequest(Object message, Metadata headers) {
+    if (message instanceof ConfigRequest request && headers.containsKey(HEADER)) {
+      for (KeyValue pair : request.getOperation().getSet().getPairsList()) {
+        DEFAULTS.add(List.of(pair.getKey(), pair.getValue()));
+      }
+    }
+  }
+
+  /** Judges a value for a key. The operator's own value is always allowed. */
+  public static Verdict judge(String key, String value, SparkSession session) {
+    Verdict verdict = SettingRules.ofSetting(key, session.sparkContext().hadoopConfiguration());
+    return verdict.access() != Access.ALLOWED && isConfigured(key, value, session)
+        ? new Verdict(Access.ALLOWED, "")
+        : verdict;
+  }
+
+  /** Returns the session's settings that are not simply allowed, by key. */
+  public static Map<String, Verdict> restricted(SparkSession session) {
+    Map<String, Verdict> restricted = new TreeMap<>();
+    Map<String, String> settings = session.sessionState().conf().settings();
+    synchronized (settings) {
+      settings.forEach(
+          (key, value) -> {
+            Verdict verdict = judge(key, value, session);
+            if (verdict.access() != Access.ALLOWED && !SQLConf.isStaticConfigKey(key)) {
+              restricted.put(key, verdict);
+            }
+          });
+    }
+    return restricted;
+  }
+
+  private static boolean isConfigured(String key, String value, SparkSession session) {
+    if (DEFAULTS.contains(List.of(key, value))) {
+      return true;
+    }
+    String ofServer = session.sparkContext().conf().get(key, null);
+    if (ofServer != null) {
+      return ofServer.equals(value);
+    }
+    // RESET restores this value, even if a coordinator's default was another one.
+    ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
+    Configuration hadoop = session.sparkContext().hadoopConfiguration();
+    return value.equals(entry == null ? hadoop.getRaw(key) : entry.defaultValueString());
+  }
+}

@@ -1,0 +1,108 @@
+package org.libra.spark;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.function.Supplier;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.catalyst.CurrentUserContext;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.LocalSpark;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.CallerInfo;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
+
+/** A local Spark with the plug-in's rules. The user {@code admin} is its administrator. */
+final class ServerWithRights implements AutoCloseable {
+  static final String DENIED = "LIBRA_PERMISSION_DENIED";
+
+  private final SparkSession first;
+  private final List<GrantMessages.Grant> grants = new ArrayList<>();
+  private String mode = "ON";
+
+  /** A session of one user. */
+  record Session(String user, SparkSession spark) {
+    /** Runs statements, and returns the rows of the last one as text. */
+    String run(String... statements) {
+      return as(
+          () -> {
+            List<Row> rows = List.of();
+            for (String sql : statements) {
+              rows = spark.sql(sql).collectAsList();
+            }
+            return String.join("", rows.stream().map(Row::toString).sorted().toList());
+          });
+    }
+
+    /** Returns the rows, or the message of the first error. */
+    String attempt(String... statements) {
+      try {
+        return run(statements);
+      } catch (Exception error) {
+        return "ERROR " + error;
+      }
+    }
+
+    <T> T as(Supplier<T> action) {
+      CurrentUserContext.CURRENT_USER().set(user);
+      Caller.setCurrent(
+          Caller.of(user, new CallerInfo(List.of(), user.equals("admin"), false, false)));
+      try {
+        return action.get();
+      } finally {
+        Caller.setCurrent(null);
+        CurrentUserContext.CURRENT_USER().remove();
+      }
+    }
+  }
+
+  ServerWithRights(Path warehouse) {
+    first = LocalSpark.start(warehouse).session();
+    first.sparkContext().conf().set("spark.sql.shuffle.partitions", "1");
+    LibraExtensions.install();
+    push();
+  }
+
+  Session session(String user) {
+    return new Session(user, first.newSession());
+  }
+
+  /** Grants a right. The kind of the object follows from its name, such as {@code b.t}. */
+  void grant(String right, String object, String user) {
+    List<String> name = new ArrayList<>(List.of("spark_catalog"));
+    name.addAll(object.isEmpty() ? List.of() : List.of(object.split("\\.")));
+    String kind = List.of("CATALOG", "SCHEMA", "TABLE").get(Math.min(name.size(), 3) - 1);
+    grants.add(
+        switch (right) {
+          case "CODE" -> new GrantMessages.Grant(right, right, List.of(), user);
+          case "PATH" -> new GrantMessages.Grant(right, right, List.of(object), user);
+          default -> new GrantMessages.Grant(right, kind, name, user);
+        });
+    push();
+  }
+
+  /** Runs an action in another mode: {@code OFF} or {@code REPORT}. */
+  <T> T inMode(String other, Supplier<T> action) {
+    mode = other;
+    push();
+    try {
+      return action.get();
+    } finally {
+      mode = "ON";
+      push();
+    }
+  }
+
+  private void push() {
+    var admin = new PoolsAndRightsUpdate.User("admin", List.of(), true, false);
+    Grants.update(new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin)));
+  }
+
+  @Override
+  public void close() {
+    Grants.update(PoolsAndRightsUpdate.Rights.OFF);
+    first.stop();
+  }
+}

@@ -1,0 +1,116 @@
+"""A reader cannot change what another user's view means. The plug-in's own tests have more cases; these use the ports.
+
+The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` in `spark.config`. See `users.py` for the arguments.
+"""
+
+import os
+import sys
+import time
+import traceback
+
+from users import DENIED, call, fails, session, shell, through_all_ports
+
+USERS = through_all_ports()
+ADMIN, ALICE, BOB = (USERS[name][0] for name in ("admin", "alice", "bob"))
+CORRUPT = "spark.sql.columnNameOfCorruptRecord"
+METRICS = """CREATE VIEW %s WITH METRICS LANGUAGE YAML AS $$
+version: 0.1
+source: %s
+dimensions:
+  - name: k
+    expr: %s
+measures:
+  - name: n
+    expr: count(1)
+$$"""
+
+
+def locked_settings_are_refused_on_each_way():
+    spark = session("bob")
+    for key in (CORRUPT, "spark.sql.path.enabled", "spark.sql.legacy.useCurrentConfigsForView", "fs.defaultFS"):
+        for run in USERS["bob"]:
+            fails(lambda: run(f"SET {key} = true"), DENIED, key)
+        fails(lambda: BOB(f"EXECUTE IMMEDIATE 'SET {key} = true'"), DENIED, key)
+        fails(lambda: spark.conf.set(key, "true"), DENIED, key)
+        fails(lambda: call("bob", "POST", "sessions", {"conf": {key: "true"}}), DENIED, key)
+
+
+def the_operators_default_holds_for_users():
+    for run in USERS["bob"]:
+        assert run(f"SET {CORRUPT}") == [(CORRUPT, "bad")]
+        assert run("SELECT * FROM hr.names") == [(1, "ann")]
+
+
+def a_setting_from_before_rights_were_on_is_refused():
+    run = USERS["bob"][1]
+    shell("libra admin settings set rights report")
+    run(f"SET {CORRUPT} = who")
+    run("SET spark.sql.csv.parser.columnPruning.enabled = false")
+    assert "MARKED" in str(run("SELECT * FROM hr.names"))
+    said = " ".join(shell("libra admin doctor || true").split())
+    assert f"bob may not set {CORRUPT}" in said, said
+    shell("libra admin settings set rights on")
+    fails(lambda: run("SELECT * FROM hr.names"), DENIED, CORRUPT, "RESET")
+    run(f"RESET {CORRUPT}")
+    assert run("SELECT * FROM hr.names") == [(1, "ann")]
+
+
+def a_metric_view_has_the_rights_of_a_view():
+    ADMIN("GRANT CREATE ON SCHEMA hr TO bob")
+    fails(lambda: BOB(METRICS % ("hr.of_bob", "hr.pay", "who")), DENIED, "hr.pay")
+    fails(lambda: BOB(METRICS % ("hr.of_bob", "hr.names", "reflect('java.lang.Math', 'abs', -1)")), DENIED, "CODE")
+    ALICE(METRICS % ("hr.heads", "hr.pay", "who"))
+    query = "SELECT k, measure(n) FROM hr.heads GROUP BY k"
+    fails(lambda: BOB(query), DENIED, "hr.heads")
+    ALICE("GRANT SELECT ON hr.heads TO bob")
+    for run in USERS["bob"]:
+        assert run(query) == [("ann", 1)]
+    # A DataFrame keeps its analyzed plan, in which the source's columns are within reach.
+    frame = session("bob").sql(query)
+    assert frame.collect()[0].k == "ann"
+    fails(lambda: frame.where("max(ssn) > 'A'").collect())
+    deadline = time.monotonic() + 60
+    while not any(it["state"] == "succeeded" and it["code"] == query for it in call("admin", "GET", "statements?table=heads")["statements"]):
+        assert time.monotonic() < deadline, "the history does not name the metric view"
+        time.sleep(0.2)
+
+
+def only_its_creator_drops_a_global_temporary_view():
+    alice, bob = session("alice"), session("bob")
+    alice.range(1).createGlobalTempView("shared")
+    fails(lambda: bob.range(2).createOrReplaceGlobalTempView("shared"), DENIED, "alice")
+    fails(lambda: bob.catalog.dropGlobalTempView("shared"), DENIED, "alice")
+    assert bob.table("global_temp.shared").count() == 1
+    assert alice.catalog.dropGlobalTempView("shared")
+
+
+def main():
+    ADMIN("GRANT CREATE ON CATALOG spark_catalog TO alice")
+    ALICE("CREATE SCHEMA IDENTIFIER('h' || 'r')")
+    ALICE("CREATE TABLE hr.pay USING csv AS SELECT 1 AS id, 'ann' AS who, 'MARKED' AS ssn")
+    ALICE("CREATE VIEW hr.names AS SELECT id, who FROM hr.pay")
+    ALICE("GRANT SELECT ON hr.names TO bob")
+    failures = 0
+    for check in [
+        locked_settings_are_refused_on_each_way,
+        the_operators_default_holds_for_users,
+        a_metric_view_has_the_rights_of_a_view,
+        only_its_creator_drops_a_global_temporary_view,
+        a_setting_from_before_rights_were_on_is_refused,
+    ]:
+        try:
+            check()
+        except Exception:
+            traceback.print_exc()
+            failures += 1
+    return failures
+
+
+try:
+    failed = main()
+except BaseException:
+    traceback.print_exc()
+    failed = True
+sys.stdout.flush()
+# Threads of the clients would keep this process alive.
+os._exit(failed)
