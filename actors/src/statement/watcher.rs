@@ -39,6 +39,9 @@ const INTERRUPT_PAUSE: Duration = Duration::from_millis(250);
 /// itself.
 const STOP_WITHIN: Duration = Duration::from_secs(3);
 
+/// A streaming query has ended if its server has refused connections for this long.
+const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
+
 /// The watcher of one statement.
 pub(crate) struct Watcher {
     pub(crate) ports: Ports,
@@ -55,6 +58,8 @@ struct LastCheck {
     had_ended: bool,
     /// Whether the watcher has read the result, because the client is lost.
     has_read: bool,
+    /// Since when the Spark server refuses connections.
+    refused_since: Option<Instant>,
 }
 
 impl Watcher {
@@ -67,7 +72,7 @@ impl Watcher {
                 sleep(INTERRUPT_PAUSE).await;
             } else if !self.must_stop() {
                 let mut intents = self.intents.clone();
-                let pause = if self.has_lost_client() {
+                let pause = if self.has_lost_client() || last_check.refused_since.is_some() {
                     LOST_CLIENT_CHECK_INTERVAL
                 } else {
                     CHECK_INTERVAL
@@ -86,7 +91,7 @@ impl Watcher {
             } else {
                 self.check(&mut last_check).await
             };
-            match end {
+            match self.or_end_of_server(end, &mut last_check) {
                 Ok(Some(end)) => {
                     let (state, error) = with_lost_client(end, &self.current_record());
                     if let Some(outcome) = self.finish(state, error).await {
@@ -107,6 +112,30 @@ impl Watcher {
                 },
             }
         }
+    }
+
+    /// Ends a streaming query whose server refuses connections. The session may wait long for another server, but the
+    /// query has ended with the process.
+    fn or_end_of_server(
+        &self,
+        answer: Result<Option<End>, SparkError>,
+        last: &mut LastCheck,
+    ) -> Result<Option<End>, SparkError> {
+        let forwarded = self.statement.forwarded.as_ref();
+        let is_refused = matches!(&answer, Err(error) if error.kind == SparkErrorKind::Refused);
+        if !is_refused || !forwarded.is_some_and(|it| it.starts_stream) {
+            last.refused_since = None;
+            return answer;
+        }
+        let since = last.refused_since.get_or_insert_with(Instant::now);
+        if since.elapsed() < MIN_REFUSAL {
+            return answer;
+        }
+        let error = ErrorClass::OutcomeUnknown.error(format!(
+            "the Spark server at {} has ended, and the streaming query with it. The batches that it has committed stay",
+            self.statement.endpoint
+        ));
+        Ok(Some((StatementState::Failed, Some(error))))
     }
 
     fn must_stop(&mut self) -> bool {

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use libra_proto::sql::may_change_session;
 
-use super::plan_names::{UNKNOWN, command, relation};
+use super::plan_names::{UNKNOWN, command, relation, subject};
 use super::query_text::is_query;
 use super::reads::relation_only_reads;
 use super::wire::{Value, only, only_bytes, values};
@@ -128,7 +128,7 @@ impl Execution {
             _ => plan.into(),
         });
         let steps = Steps {
-            names: vec!["AnalyzePlan"],
+            names: vec!["AnalyzePlan".into()],
             sql: None,
         };
         let steps = steps.then(relation.as_deref().unwrap_or_default());
@@ -182,7 +182,7 @@ fn shortened(code: &str, max_bytes: usize) -> String {
 /// The operations of a plan, each followed by the operation that is its input.
 #[derive(Debug, Default)]
 struct Steps<'a> {
-    names: Vec<&'static str>,
+    names: Vec<Cow<'static, str>>,
     /// The SQL text of the last operation.
     sql: Option<&'a str>,
 }
@@ -194,11 +194,11 @@ impl<'a> Steps<'a> {
         for _ in 0..MAX_LEVELS {
             let field = only(message, |number| number != COMMON);
             let Some((number, Value::Bytes(body))) = field else {
-                self.names.push(UNKNOWN);
+                self.names.push(UNKNOWN.into());
                 break;
             };
             let relation = relation(number);
-            self.names.push(relation.name);
+            self.names.push(relation.name.into());
             if number == SQL {
                 self.sql = only_bytes(body, 1).and_then(|sql| str::from_utf8(sql).ok());
             }
@@ -223,7 +223,12 @@ impl<'a> Steps<'a> {
     }
 
     fn all(&self) -> String {
-        let mut names: Vec<_> = self.names.iter().take(MAX_NAMES).copied().collect();
+        let mut names: Vec<_> = self
+            .names
+            .iter()
+            .take(MAX_NAMES)
+            .map(AsRef::as_ref)
+            .collect();
         if self.names.len() > MAX_NAMES {
             names.push("…");
         }
@@ -238,8 +243,12 @@ fn of_command(message: &[u8]) -> Option<(Steps<'_>, Kind)> {
         return of_sql_command(body);
     }
     let command = command(number);
+    let name = match subject(number, body) {
+        Some(subject) => format!("{} {subject}", command.name).into(),
+        None => command.name.into(),
+    };
     let steps = Steps {
-        names: vec![command.name],
+        names: vec![name],
         sql: None,
     };
     let input = command.input.and_then(|input| only_bytes(body, input));
@@ -257,7 +266,7 @@ fn of_sql_command(body: &[u8]) -> Option<(Steps<'_>, Kind)> {
     let (number, value) = only(body, |number| matches!(number, TEXT | INPUT))?;
     let steps = match number {
         TEXT => Steps {
-            names: vec![relation(SQL).name],
+            names: vec![relation(SQL).name.into()],
             sql: Some(str::from_utf8(value.bytes()?).ok()?),
         },
         _ => Steps::default().then(value.bytes()?),

@@ -2,6 +2,11 @@
 //!
 //! Numbers and names are those of the fields of `Relation` and `Command` in Spark 4.3.
 
+use super::wire::{Value, only, only_bytes};
+
+/// Longer names of streams, tables and files are cut.
+const MAX_SUBJECT_BYTES: usize = 200;
+
 /// The name of unknown operations.
 pub(super) const UNKNOWN: &str = "DataFrame";
 
@@ -115,4 +120,62 @@ pub(super) fn command(number: u32) -> Operation {
         19 => alone("PipelineCommand"),
         _ => alone(UNKNOWN),
     }
+}
+
+/// What tells a command from others of its kind: the name of a stream, the step of a pipeline, the algorithm of a model.
+/// `number` is the command's field in `Command`, and `body` its message.
+pub(super) fn subject(number: u32, body: &[u8]) -> Option<String> {
+    match number {
+        // query_name
+        6 => text(body, &[10]).map(|name| format!("`{name}`")),
+        17 => ml_step(body),
+        19 => pipeline_step(body),
+        _ => None,
+    }
+}
+
+fn ml_step(command: &[u8]) -> Option<String> {
+    let (number, step) = only(command, |_| true)?;
+    let step = step.bytes()?;
+    let algorithm = || text(step, &[1, 1]).and_then(|class| class.rsplit('.').next());
+    Some(match number {
+        1 => named("Fit", algorithm()),
+        2 => named("Fetch", text(step, &[2, 1])),
+        4 => named("Write", text(step, &[4])),
+        5 => named("Read", text(step, &[2])),
+        6 => named("Evaluate", algorithm()),
+        9 => named("CreateSummary", None),
+        10 => named("GetModelSize", None),
+        _ => return None,
+    })
+}
+
+fn pipeline_step(command: &[u8]) -> Option<String> {
+    let (number, step) = only(command, |_| true)?;
+    let step = step.bytes()?;
+    let is_dry = || matches!(only(step, |it| it == 5), Some((_, Value::Varint(1..))));
+    Some(match number {
+        1 => named("CreateDataflowGraph", None),
+        2 => named("DefineOutput", text(step, &[2])),
+        3 => named("DefineFlow", text(step, &[2])),
+        4 => named("DropDataflowGraph", None),
+        // Clients do not send the name of a pipeline. Its storage is as unique.
+        5 if is_dry() => named("StartRun (dry)", text(step, &[6])),
+        5 => named("StartRun", text(step, &[6])),
+        6 => named("DefineSqlGraphElements", text(step, &[2])),
+        _ => return None,
+    })
+}
+
+fn named(step: &str, name: Option<&str>) -> String {
+    name.map_or_else(|| step.to_owned(), |name| format!("{step} `{name}`"))
+}
+
+/// The text in nested fields, unless it is empty. `numbers[0]` is the outermost field.
+fn text<'a>(message: &'a [u8], numbers: &[u32]) -> Option<&'a str> {
+    let bytes = numbers
+        .iter()
+        .try_fold(message, |message, number| only_bytes(message, *number))?;
+    let text = str::from_utf8(bytes).ok().filter(|it| !it.is_empty())?;
+    Some(&text[..text.floor_char_boundary(MAX_SUBJECT_BYTES)])
 }

@@ -110,6 +110,22 @@ fn a_plan_without_text_is_called_by_its_operations() {
 }
 
 #[test]
+fn streams_pipelines_and_models_are_called_by_their_names() {
+    let cases: [(&[u32], _, _); 6] = [
+        (&[6, 10], "clicks", "WriteStreamOperationStart `clicks`"),
+        (&[6, 10], "", "WriteStreamOperationStart"),
+        (&[17, 1, 1, 1], "org.a.KMeans", "MlCommand Fit `KMeans`"),
+        (&[19, 2, 2], "sales", "PipelineCommand DefineOutput `sales`"),
+        (&[19, 5, 6], "file:/a", "PipelineCommand StartRun `file:/a`"),
+        (&[19, 99], "", "PipelineCommand"),
+    ];
+    for (numbers, name, code) in cases {
+        let numbers = [&[PLAN, COMMAND], numbers].concat();
+        assert_eq!(read(&numbers, name.as_bytes()).code, code);
+    }
+}
+
+#[test]
 fn commands_that_compute_nothing_are_no_work() {
     let cases: [(&[u32], Kind); 16] = [
         (&[7, 9], Kind::Waiting),

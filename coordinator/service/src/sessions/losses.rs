@@ -1,10 +1,12 @@
 //! Finds out what sessions would lose if their Spark server went away.
 
+use std::sync::Arc;
+
 use libra_api::MoveBlocker;
 use libra_config::Config;
 use libra_config::server_groups::has_shared_folder;
 use libra_proto::admin::BlockedSession;
-use libra_proto::registry::{SessionRecord, SessionStateRecord};
+use libra_proto::registry::{SessionRecord, SessionStateRecord, StatementRecord};
 use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
 use libra_raft::registry::Registry;
 
@@ -13,8 +15,24 @@ use crate::Service;
 /// The plug-in puts this before a value whose key is in its shared folder.
 const ENCRYPTED: &str = "encrypted:";
 
-/// What a session with this state would lose if its Spark server went away.
-pub fn losses(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Vec<MoveBlocker> {
+/// What a session with this state and these running statements would lose if its Spark server went away.
+pub fn losses<'a>(
+    session: &SessionRecord,
+    state: Option<&SessionStateRecord>,
+    statements: impl IntoIterator<Item = &'a Arc<StatementRecord>>,
+) -> Vec<MoveBlocker> {
+    let streams = statements
+        .into_iter()
+        .filter(|it| it.forwarded.as_ref().is_some_and(|it| it.starts_stream));
+    let mut losses = lost_state(session, state);
+    losses.extend(streams.map(|stream| MoveBlocker {
+        what: format!("the streaming query {}", JobId(stream.job)),
+        why: "it runs on this server; stop it, and start it again".to_owned(),
+    }));
+    losses
+}
+
+fn lost_state(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Vec<MoveBlocker> {
     if !session.keeps_state && session.incarnation.is_some() {
         return vec![MoveBlocker {
             what: "its settings, views, functions and variables".to_owned(),
@@ -57,22 +75,13 @@ pub fn reasons_to_stay(
         return Vec::new();
     }
     let state = registry.session_state(&id).map(AsRef::as_ref);
-    let mut reasons = losses(session, state);
+    let mut reasons = losses(session, state, registry.running_of(&id));
     let mut add = |what: String, why: &str| {
         reasons.push(MoveBlocker {
             what,
             why: why.to_owned(),
         })
     };
-    for stream in registry
-        .running_of(&id)
-        .filter(|it| it.forwarded.as_ref().is_some_and(|it| it.starts_stream))
-    {
-        add(
-            format!("the streaming query {}", JobId(stream.job)),
-            "it runs on this server; stop it, and start it again",
-        );
-    }
     let mut objects = state
         .into_iter()
         .flat_map(|it| &it.objects)

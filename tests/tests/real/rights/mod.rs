@@ -68,6 +68,22 @@ async fn real_a_reader_cannot_change_what_a_view_means() -> Result<()> {
 }
 
 #[tokio::test]
+async fn real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
+    // One thread in each of these pools, so that the users certainly share it.
+    let mut spark = SparkServer::builder()
+        .with_plugin()
+        .runs_python()
+        .conf("spark.sql.broadcastExchange.maxThreadThreshold", "1")
+        .conf("spark.sql.subquery.maxThreadThreshold", "1")
+        .start()
+        .await?;
+    let node = Libra::on(&spark.endpoint());
+    let (node, tokens) = run_with_rights(node, "real/rights/threads.py", &["turns"]).await?;
+    spark.kill()?;
+    run_users("real/rights/threads.py", &node, &[&tokens, "killed"]).await
+}
+
+#[tokio::test]
 async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
     let spark = SparkServer::builder()
         .with_plugin()

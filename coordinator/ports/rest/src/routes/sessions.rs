@@ -202,7 +202,7 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
         active_statements: active.collect(),
         resets: resets.collect(),
         moves: moves.collect(),
-        stays: losses(record, snapshot.spark_state.as_deref()),
+        stays: losses(record, snapshot.spark_state.as_deref(), &snapshot.active),
         error: record.error.as_ref().map(Error::of),
     }
 }

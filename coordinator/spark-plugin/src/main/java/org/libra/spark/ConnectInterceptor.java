@@ -1,6 +1,8 @@
 package org.libra.spark;
 
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
@@ -8,7 +10,6 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.SparkEnv;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
-import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.calls.PushedPoolsAndRights;
@@ -18,13 +19,16 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequestContext;
 import org.libra.spark.locks.LockStorage;
+import org.libra.spark.pipelines.PipelineRuns;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.ConnectToken;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.TableSettings;
 import org.slf4j.Logger;
@@ -43,15 +47,17 @@ import scala.Option;
  *
  * <p><b>Pool.</b> The header {@code libra-pool} names a pool of Spark's scheduler. Spark Connect
  * starts a statement's thread inside {@code onHalfClose}, and the new thread inherits the local
- * properties of the calling thread. So this class sets the pool just around that call. It clears
- * the pool for requests without the header, because a gRPC thread may have inherited one.
+ * properties of the calling thread. So a {@link RequestContext} sets the pool just around that
+ * call. It clears the pool for requests without the header, because a gRPC thread may have
+ * inherited one.
  *
  * <p>Before each job, Spark copies the session's settings over the local properties. By setting one
  * of {@link #JOB_PROPERTIES}, a session could change its pool, or the tags by which statements are
  * cancelled. So this class makes these keys static settings, which Spark refuses in a session.
  *
  * <p><b>User.</b> The header {@code libra-user} names the user that {@code current_user()} returns,
- * also inside views. The name reaches the statement's thread in the same way as the pool.
+ * also inside views. The name reaches the statement's thread in the same way as the pool. A request
+ * without it gets the user and pool of the streaming query that it works for, if there is one.
  *
  * <p><b>Cancelling.</b> Spark Connect cancels an operation by interrupting its thread. The client
  * then cannot tell whether a write was committed. So the jobs of each operation form a job group,
@@ -77,7 +83,7 @@ final class ConnectInterceptor implements ServerInterceptor {
 
   private static final Metadata.Key<String> BEHIND =
       Metadata.Key.of(Protocol.OUTDATED_REVISION_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final String POOL = "spark.scheduler.pool";
+  private static final String POOL = DriverContext.POOL_PROPERTY;
   private static final String GROUP = DriverContext.JOB_GROUP_PROPERTY;
 
   /**
@@ -122,10 +128,14 @@ final class ConnectInterceptor implements ServerInterceptor {
       return new ServerCall.Listener<Q>() {};
     }
     if (headers.containsKey(CoordinatorCallHandler.PLUGIN_CALL_HEADER)) {
-      // Clear the local properties: this gRPC thread may have inherited those of a statement.
-      set(null, null, null, null, false);
-      return CoordinatorCallHandler.createListener(
-          call, headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER));
+      String version = headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER);
+      return new SimpleForwardingServerCallListener<Q>(
+          CoordinatorCallHandler.createListener(call, version)) {
+        @Override
+        public void onHalfClose() {
+          new RequestContext(Caller.ANONYMOUS, null, emptyProperties()).serve(super::onHalfClose);
+        }
+      };
     }
     String revision = headers.get(REVISION);
     if (revision != null && isOutdated(revision)) {
@@ -137,13 +147,13 @@ final class ConnectInterceptor implements ServerInterceptor {
     }
     String pool = headers.get(POOL_NAME);
     String user = headers.get(USER);
-    Caller caller = Caller.of(user, headers);
     boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
-      private String operation;
-      private String session;
+      private ExecutePlanRequest execution;
+      private RunningStreams.Stream stream;
+      private Caller caller = Caller.of(user, headers);
       private boolean isRefused;
 
       @Override
@@ -153,14 +163,18 @@ final class ConnectInterceptor implements ServerInterceptor {
           return;
         }
         VisibleChanges.onRequest(message);
+        RequestContext.clearThread();
+        if (user == null && pool == null && caller == Caller.ANONYMOUS) {
+          stream = RunningStreams.ofRequest(message).orElse(null);
+          caller = stream == null ? caller : stream.context().caller();
+        }
         if (RightsCheck.failCallIfDenied(call, message, caller)) {
           isRefused = true;
           return;
         }
         message = notingCall.withoutIgnoredSettings(message);
         if (message instanceof ExecutePlanRequest request) {
-          operation = request.getOperationId();
-          session = request.getSessionId();
+          execution = request;
         } else if (message instanceof InterruptRequest request
             && !cancel(request, cancelJobs, user != null)) {
           // Spark must answer the request but not interrupt a thread, so give it a dummy id.
@@ -201,16 +215,35 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
-        set(pool, operation, session, lockPlace(headers), true);
-        act(user);
-        Caller.setCurrent(caller);
-        try {
-          super.onHalfClose();
-        } finally {
-          Caller.setCurrent(null);
-          act(null);
-          set(null, null, null, null, false);
+        forgetJobProperties();
+        RequestContext context = createContext();
+        if (execution != null) {
+          PipelineRuns.onRequest(execution, context);
         }
+        context.serve(super::onHalfClose);
+      }
+
+      private RequestContext createContext() {
+        Map<String, String> properties = emptyProperties();
+        properties.put(POOL, pool);
+        properties.put(LockStorage.LOCAL_PROPERTY_KEY, lockPlace(headers));
+        properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
+        if (execution != null) {
+          properties.put(GROUP, execution.getOperationId());
+          properties.put(DriverContext.OPERATION_ID_PROPERTY, execution.getOperationId());
+          properties.put(DriverContext.SESSION_ID_PROPERTY, execution.getSessionId());
+          properties.put(
+              DriverContext.SESSION_USER_PROPERTY, execution.getUserContext().getUserId());
+        }
+        if (stream == null) {
+          return new RequestContext(caller, user, properties);
+        }
+        properties.put(GROUP, stream.jobGroup());
+        for (String key :
+            List.of(POOL, DriverContext.OPERATION_ID_PROPERTY, LockStorage.LOCAL_PROPERTY_KEY)) {
+          properties.put(key, stream.context().property(key));
+        }
+        return new RequestContext(caller, stream.context().user(), properties);
       }
     };
   }
@@ -246,45 +279,24 @@ final class ConnectInterceptor implements ServerInterceptor {
         : headers.get(LOCKS);
   }
 
-  /** Sets the user of this thread. Null means the user that runs Spark. */
-  private static void act(String user) {
-    if (user == null) {
-      CurrentUserContext.CURRENT_USER().remove();
-    } else {
-      CurrentUserContext.CURRENT_USER().set(user);
-    }
-  }
-
-  /**
-   * Sets the scheduler pool, job group, session and lock storage of this thread. A null argument
-   * clears that property.
-   *
-   * @param isCall true to record the current time as the operation's start; false to clear it
-   */
-  private static void set(String pool, String group, String session, String locks, boolean isCall) {
-    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
-    if (context.isDefined()) {
-      if (cleaned != context.get()) {
-        forget(context.get().conf());
-        cleaned = context.get();
-      }
-      context.get().setLocalProperty(POOL, pool);
-      context.get().setLocalProperty(GROUP, group);
-      context.get().setLocalProperty(DriverContext.SESSION_ID_PROPERTY, session);
-      context.get().setLocalProperty(LockStorage.LOCAL_PROPERTY_KEY, locks);
-      context
-          .get()
-          .setLocalProperty(
-              DriverContext.OPERATION_START_PROPERTY,
-              isCall ? String.valueOf(System.nanoTime()) : null);
-    }
+  /** Returns the local properties of a request, each with the value null, which clears it. */
+  private static Map<String, String> emptyProperties() {
+    Map<String, String> properties = new HashMap<>();
+    DriverContext.OPERATION_PROPERTIES.forEach(key -> properties.put(key, null));
+    properties.put(LockStorage.LOCAL_PROPERTY_KEY, null);
+    return properties;
   }
 
   /**
    * Removes {@link #JOB_PROPERTIES} from the server's SparkConf. Otherwise each new session, and
    * each {@code RESET}, would copy them from there.
    */
-  private static void forget(SparkConf conf) {
+  private static void forgetJobProperties() {
+    Option<SparkContext> context = SparkContext$.MODULE$.getActive();
+    if (context.isEmpty() || cleaned == context.get()) {
+      return;
+    }
+    SparkConf conf = context.get().conf();
     for (String key : JOB_PROPERTIES) {
       if (conf.contains(key)) {
         LOG.warn(
@@ -292,5 +304,6 @@ final class ConnectInterceptor implements ServerInterceptor {
         conf.remove(key);
       }
     }
+    cleaned = context.get();
   }
 }

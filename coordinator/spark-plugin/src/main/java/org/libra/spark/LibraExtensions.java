@@ -9,6 +9,7 @@ import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.administration.GrantStatements;
 import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
 import org.libra.spark.formats.IcebergCommits;
@@ -26,6 +27,7 @@ import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
 import org.libra.spark.session.NoteCachedPlans;
+import org.libra.spark.streams.RefuseHiddenWrites;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
@@ -85,6 +87,10 @@ final class LibraExtensions {
     keepSentResponses(context.conf());
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
+    SparkThreads.startNewThreadForEachFlow();
+    extensions.injectHintResolutionRule(session -> new RequireLiveCaller((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new RequireLiveCaller((SparkSession) session));
     extensions.injectParser(
         (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
     extensions.injectParser(
@@ -191,6 +197,8 @@ final class LibraExtensions {
         session -> new RecordUserInTableFormats((SparkSession) session));
     extensions.injectPlanNormalizationRule(
         session -> new KeepOwnerOnReplace((SparkSession) session));
+    extensions.injectPlanNormalizationRule(
+        session -> new RefuseHiddenWrites((SparkSession) session));
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
     // locks are taken, so those rules see the command only under its locks.
     extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));

@@ -24,6 +24,7 @@ import org.libra.spark.rights.OwnedObjects;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
+import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 import org.slf4j.Logger;
@@ -116,10 +117,8 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     int slash = key.indexOf('/');
     String argument = key.substring(slash + 1);
     return switch (slash < 0 ? key : key.substring(0, slash + 1)) {
-      case Protocol.OPERATIONS_REPORT_KEY ->
-          Json.write(OperationTracker.reportChangesSince(0, context()));
-      case Protocol.OPERATIONS_REPORT_KEY + "/" ->
-          Json.write(OperationTracker.reportChangesSince(Long.parseLong(argument), context()));
+      case Protocol.OPERATIONS_REPORT_KEY -> operationsSince(0);
+      case Protocol.OPERATIONS_REPORT_KEY + "/" -> operationsSince(Long.parseLong(argument));
       case Protocol.RUNNING_TASKS_KEY -> Json.write(OperationTracker.runningTasks(context()));
       case Protocol.PROFILE_KEY_PREFIX ->
           Json.write(ProfileCollector.reportFor(argument, context()));
@@ -160,6 +159,11 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       }
       default -> throw new IllegalArgumentException("unknown key: " + key);
     };
+  }
+
+  private static String operationsSince(long cursor) {
+    RunningStreams.operationIds().forEach(OperationTracker::keep);
+    return Json.write(OperationTracker.reportChangesSince(cursor, context()));
   }
 
   private static SparkContext context() {

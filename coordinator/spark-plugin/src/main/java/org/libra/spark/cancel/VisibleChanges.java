@@ -59,6 +59,24 @@ public final class VisibleChanges {
             REGISTER_TABLE_FUNCTION,
             REGISTER_DATA_SOURCE -> {}
         case WRITE_STREAM_OPERATION_START -> changes.isInUnseenCommand = true;
+        case ML_COMMAND ->
+            changes.mayHaveChanged =
+                switch (request.getPlan().getCommand().getMlCommand().getCommandCase()) {
+                  case FIT, EVALUATE, FETCH, READ, CREATE_SUMMARY, GET_MODEL_SIZE -> false;
+                  default -> true;
+                };
+        // A run records its changes itself, once its rights are checked.
+        case PIPELINE_COMMAND ->
+            changes.mayHaveChanged =
+                switch (request.getPlan().getCommand().getPipelineCommand().getCommandTypeCase()) {
+                  case CREATE_DATAFLOW_GRAPH,
+                      DEFINE_FLOW,
+                      DEFINE_OUTPUT,
+                      DEFINE_SQL_GRAPH_ELEMENTS,
+                      START_RUN ->
+                      false;
+                  default -> true;
+                };
         default -> changes.mayHaveChanged = true;
       }
     }

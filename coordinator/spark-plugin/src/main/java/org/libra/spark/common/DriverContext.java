@@ -1,5 +1,9 @@
 package org.libra.spark.common;
 
+import java.util.List;
+import java.util.Objects;
+import java.util.Properties;
+import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.sparkproject.connect.grpc.Status;
@@ -12,9 +16,15 @@ import scala.Option;
 public final class DriverContext {
   /**
    * The local property with Spark's job group. The plug-in sets it to the id of the Spark Connect
-   * operation. Child threads inherit it.
+   * operation. Streaming queries and some libraries replace it with a group of their own.
    */
   public static final String JOB_GROUP_PROPERTY = "spark.jobGroup.id";
+
+  /** The local property with the id of the operation whose usage and tables a thread adds to. */
+  public static final String OPERATION_ID_PROPERTY = "libra.operation";
+
+  /** Spark's local property with the scheduler pool. */
+  public static final String POOL_PROPERTY = "spark.scheduler.pool";
 
   /**
    * The gRPC status with which every call fails after the SparkContext has stopped. Clients do not
@@ -36,6 +46,19 @@ public final class DriverContext {
   /** Spark's local property with the id of the streaming query that a thread works for. */
   public static final String STREAM_ID_PROPERTY = "sql.streaming.queryId";
 
+  /** The local property with the user id under which Spark Connect keeps the session. */
+  public static final String SESSION_USER_PROPERTY = "libra.session.user";
+
+  /** The local properties that tie a thread and its jobs to one operation. */
+  public static final List<String> OPERATION_PROPERTIES =
+      List.of(
+          POOL_PROPERTY,
+          JOB_GROUP_PROPERTY,
+          OPERATION_ID_PROPERTY,
+          OPERATION_START_PROPERTY,
+          SESSION_ID_PROPERTY,
+          SESSION_USER_PROPERTY);
+
   private static volatile SparkContext last;
 
   private DriverContext() {}
@@ -54,8 +77,18 @@ public final class DriverContext {
 
   /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */
   public static String operationId() {
-    String group = localProperty(JOB_GROUP_PROPERTY);
-    return group == null ? "" : group;
+    return operationId(DriverContext::localProperty);
+  }
+
+  /** Returns the id of the operation that a job with these properties belongs to, or "". */
+  public static String operationIdOfJob(Properties properties) {
+    return properties == null ? "" : operationId(properties::getProperty);
+  }
+
+  private static String operationId(UnaryOperator<String> properties) {
+    String id = properties.apply(OPERATION_ID_PROPERTY);
+    // A batch program has no operations. Its job groups take their place.
+    return id != null ? id : Objects.requireNonNullElse(properties.apply(JOB_GROUP_PROPERTY), "");
   }
 
   /**
@@ -63,10 +96,8 @@ public final class DriverContext {
    * "" in a streaming query or a batch program, where one id would span many statements.
    */
   public static String clientOperationId() {
-    return localProperty(OPERATION_START_PROPERTY) == null
-            || localProperty(STREAM_ID_PROPERTY) != null
-        ? ""
-        : operationId();
+    String id = localProperty(OPERATION_ID_PROPERTY);
+    return id != null && id.equals(localProperty(JOB_GROUP_PROPERTY)) ? id : "";
   }
 
   /**
@@ -78,6 +109,14 @@ public final class DriverContext {
     return started == null || localProperty(STREAM_ID_PROPERTY) != null
         ? System.nanoTime()
         : Long.parseLong(started);
+  }
+
+  /** Sets a Spark local property of this thread. Null removes it. */
+  public static void setLocalProperty(String key, String value) {
+    Option<SparkContext> active = SparkContext$.MODULE$.getActive();
+    if (active.isDefined()) {
+      active.get().setLocalProperty(key, value);
+    }
   }
 
   /** Returns a Spark local property of this thread, or null if it is not set. */

@@ -10,6 +10,7 @@ import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 
 /**
  * Inspects the current thread's stack to find out which Spark code has called a rule. Spark has no
@@ -31,6 +32,7 @@ public final class CallStack {
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
   static final Frame RESOLVE_RELATION = new Frame(Catalog.class, "resolveRelation");
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
+  static final Frame FILES_OF_BATCH = new Frame(FileStreamSource.class, "getBatch");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
@@ -38,7 +40,18 @@ public final class CallStack {
       Pattern.compile(
           "[.](scripting|ml|pipelines)[.]|SqlScripting|CommandExec$|Procedure$|Plugin$");
 
+  /**
+   * Matches the classes whose tasks have the right local properties. Spark copies them into its
+   * pools for subqueries, broadcasts and query stages. The threads of ML, of {@code parmap} and of
+   * pipelines ({@link SparkThreads#startNewThreadForEachFlow}) work for only one operation.
+   */
+  private static final Pattern PASSES_PROPERTIES =
+      Pattern.compile(
+          "org\\.apache\\.spark\\.(sql\\.execution\\.SQLExecutionThreadLocalCaptured"
+              + "|sql\\.pipelines\\.|ml\\.|util\\.ThreadUtils\\$$)");
+
   private static final String SPARK_SQL = "org.apache.spark.sql.";
+  private static final String SQL_EXECUTION = SPARK_SQL + "execution.SQLExecution$";
 
   /** The classes with which Delta analyzes the user's own statement. */
   private static final Pattern DELTA_ANALYSIS =
@@ -61,6 +74,25 @@ public final class CallStack {
   /** Returns whether the current thread runs a statement of a SQL script. */
   public static boolean isInScript() {
     return has(type -> type.startsWith(SPARK_SQL + "scripting."), (type, method) -> true);
+  }
+
+  /**
+   * Returns whether this thread is known to have the local properties of the operation that it
+   * works for now. A thread of an unknown pool may have those of an earlier operation.
+   */
+  public static boolean hasPropertiesOfItsTask() {
+    return has(
+            type -> type.equals(SQL_EXECUTION) || PASSES_PROPERTIES.matcher(type).lookingAt(),
+            (type, method) ->
+                type.equals(SQL_EXECUTION)
+                    ? method.startsWith("$anonfun$withThreadLocalCaptured")
+                    : !type.endsWith(".ThreadUtils$") || method.startsWith("$anonfun$parmap"))
+        || isInDeltaOrIceberg();
+  }
+
+  /** Returns whether a stream from files is building the input of its next micro-batch. */
+  public static boolean isListingFilesOfMicroBatch() {
+    return FILES_OF_BATCH.isOnStack();
   }
 
   /** Returns whether the current thread is planning a statement for EXPLAIN. */

@@ -23,10 +23,7 @@ public final class ConnectMessages {
   public static final Set<String> ML_MODEL_FILE_COMMANDS =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 
-  /**
-   * The protobuf name of Spark's command for declarative pipelines. A pipeline changes tables
-   * without a plan, so its table rights cannot be checked.
-   */
+  /** The protobuf name of Spark's command for declarative pipelines. */
   public static final String PIPELINE_COMMAND = "spark.connect.PipelineCommand";
 
   private ConnectMessages() {}

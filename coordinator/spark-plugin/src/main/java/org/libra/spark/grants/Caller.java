@@ -15,7 +15,7 @@ import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
 
 /**
- * The user on whose behalf a thread runs.
+ * The user on whose behalf a request runs.
  *
  * @param principals the names under which the user can hold grants: the user name, {@code group
  *     NAME} for each group, and {@code everyone}
@@ -44,8 +44,8 @@ public record Caller(
    */
   private static final Map<List<String>, Caller> PARSED = BoundedMaps.withMaxSize(1_000);
 
-  /** The caller of the current thread. A new thread inherits it from its parent. */
-  private static final InheritableThreadLocal<Caller> CURRENT = new InheritableThreadLocal<>();
+  /** The caller that replaces that of the request on this thread. Other threads never get it. */
+  private static final ThreadLocal<Caller> OVERRIDE = new ThreadLocal<>();
 
   /**
    * The internal administrator that restores sessions after a failover. Users gain no access
@@ -84,18 +84,22 @@ public record Caller(
     }
   }
 
-  /** Returns the caller of this thread, or {@link #ANONYMOUS}. */
+  /** Returns the caller of this thread's {@link RequestContext}, or {@link #ANONYMOUS}. */
   public static Caller current() {
-    Caller caller = CURRENT.get();
-    return caller == null ? ANONYMOUS : caller;
+    Caller caller = OVERRIDE.get();
+    if (caller != null) {
+      return caller;
+    }
+    RequestContext context = RequestContext.ofThread();
+    return context == null || context.isStopped() ? ANONYMOUS : context.caller();
   }
 
-  /** Sets the caller of the current thread. Null removes it. */
+  /** Replaces the caller on this thread. Call it with null in a {@code finally} block. */
   public static void setCurrent(Caller caller) {
     if (caller == null) {
-      CURRENT.remove();
+      OVERRIDE.remove();
     } else {
-      CURRENT.set(caller);
+      OVERRIDE.set(caller);
     }
   }
 }

@@ -8,6 +8,7 @@ import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.DropGlobalTempView;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
@@ -36,7 +37,33 @@ public final class ConnectPlanInspector {
 
   private static final int MAX_BYTES = 512 << 20;
 
+  /** The commands that only define a pipeline, and the one that runs it, which is checked then. */
+  private static final Set<String> KNOWN_PIPELINE_COMMANDS =
+      Set.of(
+          "create_dataflow_graph",
+          "define_flow",
+          "define_output",
+          "define_sql_graph_elements",
+          "drop_dataflow_graph",
+          "start_run");
+
   private ConnectPlanInspector() {}
+
+  /**
+   * Returns the command of a plan. For a query it returns an empty command, without decompressing.
+   *
+   * @throws IOException if a command cannot be decompressed
+   */
+  public static Command commandOf(Plan plan) throws IOException {
+    FieldDescriptor field = field(plan, "compressed_operation");
+    boolean isCompressed =
+        field != null && plan.hasField(field) && isCommand((Message) plan.getField(field));
+    return (isCompressed ? decompress(plan) : plan).getCommand();
+  }
+
+  private static boolean isCommand(Message compressed) {
+    return compressed.getField(field(compressed, "op_type")).toString().contains("COMMAND");
+  }
 
   /**
    * Returns the plan, decompressed if necessary.
@@ -49,8 +76,6 @@ public final class ConnectPlanInspector {
       return plan;
     }
     Message compressed = (Message) plan.getField(field);
-    boolean isCommand =
-        compressed.getField(field(compressed, "op_type")).toString().contains("COMMAND");
     try (InputStream data =
         new ZstdInputStream(
             ((ByteString) compressed.getField(field(compressed, "data"))).newInput())) {
@@ -58,7 +83,7 @@ public final class ConnectPlanInspector {
       input.setRecursionLimit(MAX_LEVELS);
       input.setSizeLimit(MAX_BYTES);
       Plan.Builder unpacked = Plan.newBuilder();
-      if (isCommand) {
+      if (isCommand(compressed)) {
         unpacked.getCommandBuilder().mergeFrom(input);
       } else {
         unpacked.getRootBuilder().mergeFrom(input);
@@ -92,7 +117,11 @@ public final class ConnectPlanInspector {
         SparkSession server = SparkSession.getDefaultSession().get();
         needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
       } else if (type.equals(ConnectMessages.PIPELINE_COMMAND)) {
-        needs.add(new RequiredRight(caller, Right.OWN, Securable.adminCommand("pipelines")));
+        message.getAllFields().keySet().stream()
+            .map(FieldDescriptor::getName)
+            .filter(name -> !KNOWN_PIPELINE_COMMANDS.contains(name))
+            .map(name -> Securable.adminAction("run the pipeline command " + name))
+            .forEach(command -> needs.add(new RequiredRight(caller, Right.OWN, command)));
       }
       try {
         addParts(message instanceof Plan plan ? decompress(plan) : message, open);

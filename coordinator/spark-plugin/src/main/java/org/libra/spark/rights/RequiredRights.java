@@ -59,6 +59,7 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
+import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
@@ -74,6 +75,7 @@ import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
+import org.libra.spark.streams.StreamedFiles;
 import org.libra.spark.views.GlobalTempViews;
 import org.libra.spark.views.MetricViews;
 import scala.Function1;
@@ -305,8 +307,15 @@ public final class RequiredRights {
   }
 
   /** Requires the right to create a table with this name, or to replace it if it exists. */
-  void addCreation(List<String> name, Caller caller) {
+  public void addCreation(List<String> name, Caller caller) {
     named(new ObjectNames(session).fullName(name), new Demand(Right.OWN, true), caller);
+  }
+
+  /** Requires the PATH right on each location in the options or properties of a table. */
+  public void addOptions(java.util.Map<String, String> options, Caller caller) {
+    Map<String, String> all = Map.from(CollectionConverters.asScala(options));
+    options(all, caller);
+    places(all, PLACES, caller);
   }
 
   /**
@@ -445,6 +454,9 @@ public final class RequiredRights {
       table(relation, Right.SELECT, caller);
     } else if (plan instanceof StreamingDataSourceV2ScanRelation microBatch) {
       stream(microBatch.relation(), caller);
+    } else if (plan instanceof WriteToMicroBatchDataSourceV1 batch
+        && batch.catalogTable().isDefined()) {
+      table(batch.catalogTable().get(), Right.MODIFY, caller);
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable
@@ -484,9 +496,13 @@ public final class RequiredRights {
         addedOptions(it.options(), it.catalogTable(), caller);
         if (it.catalogTable().isDefined()) {
           table(it.catalogTable().get(), Right.SELECT, caller);
+          if (StreamedFiles.removesFiles(it)) {
+            table(it.catalogTable().get(), Right.MODIFY, caller);
+          }
         } else {
           options(it.options(), caller);
         }
+        StreamedFiles.archiveFolder(it).ifPresent(folder -> path(folder, caller));
       }
     }
     if (catalog != null && identifier != null) {
@@ -990,7 +1006,7 @@ public final class RequiredRights {
    * Requires the PATH right on a whole data source, such as Kafka, if the source has no path or URL
    * that could be checked instead.
    */
-  private void provider(String name, Caller caller) {
+  public void provider(String name, Caller caller) {
     String source = name.toLowerCase(Locale.ROOT);
     if (!SOURCES_WITH_PLACE.contains(source)) {
       path("source:" + source, caller);
@@ -1037,6 +1053,9 @@ public final class RequiredRights {
     }
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), right, caller);
+      StreamedFiles.outsideOfTable(relation).forEach(file -> path(file, caller));
+    } else if (StreamedFiles.lacksTableNameYet(relation)) {
+      return;
     } else if (!(relation.relation() instanceof HadoopFsRelation files
         && TableFormats.isDeltaObject(files.location()))) {
       source(relation.relation(), caller);
@@ -1163,7 +1182,8 @@ public final class RequiredRights {
     }
   }
 
-  void need(Right right, Securable object, Caller caller) {
+  /** Requires a right on an object. */
+  public void need(Right right, Securable object, Caller caller) {
     demanded++;
     needs.add(new RequiredRight(caller, right, object));
     if (object.kind() == Securable.Kind.TABLE) {

@@ -109,7 +109,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    * Records the tables for the query history, and then checks the rights with {@link
    * #refuseOwnPlan}.
    */
-  static void recordAndCheck(RequiredRights needs, Grants grants) {
+  public static void recordAndCheck(RequiredRights needs, Grants grants) {
     if (needs.hasTables() && !CallStack.isInDeltaOrIceberg()) {
       OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
     }
@@ -129,7 +129,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     }
   }
 
-  private static void refuse(RequiredRights needs, Grants grants) {
+  /** Checks the rights, but records no tables. */
+  public static void refuse(RequiredRights needs, Grants grants) {
     Caller caller = Caller.current();
     if (grants.requiresRightsCheck(caller)) {
       refuseOwnPlan(needs.missing(), grants, caller);

@@ -43,7 +43,7 @@ final class Stages {
   }
 
   static String operationId(TaskSetManager stage) {
-    return property(stage, DriverContext.JOB_GROUP_PROPERTY);
+    return DriverContext.operationIdOfJob(stage.taskSet().properties());
   }
 
   static List<TaskInfo> runningTasks(TaskSetManager stage) {

@@ -59,7 +59,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
   /**
    * Returns the commands that a plan runs: none for a query, and several for a multi-table INSERT.
    */
-  static List<LogicalPlan> commands(LogicalPlan plan) {
+  public static List<LogicalPlan> commands(LogicalPlan plan) {
     LogicalPlan statement = plan instanceof WithCTE with ? with.plan() : plan;
     List<LogicalPlan> parts =
         statement instanceof Union

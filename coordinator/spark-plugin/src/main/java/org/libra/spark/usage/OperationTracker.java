@@ -90,11 +90,8 @@ public final class OperationTracker extends SparkListener {
 
   @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
-    String operation =
-        event.properties() == null
-            ? null
-            : event.properties().getProperty(DriverContext.JOB_GROUP_PROPERTY);
-    if (operation != null) {
+    String operation = DriverContext.operationIdOfJob(event.properties());
+    if (!operation.isEmpty()) {
       stages.put(event.stageInfo().stageId(), operation);
     }
   }
@@ -182,6 +179,11 @@ public final class OperationTracker extends SparkListener {
     change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
   }
 
+  /** Keeps the record of an operation that may be idle for long, such as a streaming query. */
+  public static void keep(String id) {
+    change(id, it -> {});
+  }
+
   /** Records the rights that a request lacks. Rights that cannot be granted are left out. */
   public static synchronized void recordMissingRights(List<RequiredRight> needs) {
     List<RequiredRight> grantable = needs.stream().filter(RequiredRight::isGrantable).toList();
@@ -265,9 +267,8 @@ public final class OperationTracker extends SparkListener {
     for (Schedulable entry : pool.schedulableQueue()) {
       if (entry instanceof TaskSetManager) {
         Properties properties = ((TaskSetManager) entry).taskSet().properties();
-        String operation =
-            properties == null ? null : properties.getProperty(DriverContext.JOB_GROUP_PROPERTY);
-        if (operation != null && entry.runningTasks() > 0) {
+        String operation = DriverContext.operationIdOfJob(properties);
+        if (!operation.isEmpty() && entry.runningTasks() > 0) {
           tasks.merge(operation, entry.runningTasks(), Integer::sum);
         }
       } else {

@@ -17,6 +17,7 @@ import java.util.TreeSet;
 import java.util.jar.JarFile;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction.FunctionCase;
 import org.apache.spark.sql.catalyst.catalog.TempVariableManager;
+import org.apache.spark.sql.connect.pipelines.DataflowGraphRegistry;
 import org.apache.spark.sql.execution.CacheManager;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -92,6 +93,7 @@ class NamesTest {
       PrivateMembers.registration(language);
     }
     PrivateMembers.tableFunctionFactory();
+    assertEquals(Map.of(), Pipelines.graphs(new DataflowGraphRegistry()));
   }
 
   @Test

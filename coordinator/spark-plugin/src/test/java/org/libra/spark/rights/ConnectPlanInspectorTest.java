@@ -54,7 +54,8 @@ class ConnectPlanInspectorTest {
           command { ml_command { read { path: '/models/a' } } }                | PATH file:/models/a
           command { ml_command { write { path: '/models/a' } } }               | PATH file:/models/a
           command { extension { type_url: 'types/delta.connect.DeltaCommand' } } | CODE
-          command { pipeline_command {} }                                      | OWN pipelines
+          command { pipeline_command { start_run {} } }                        | -
+          command { pipeline_command { extension {} } }                        | OWN run the pipeline command extension
           """)
   void aPlanNeedsTheseRightsAlsoIfItIsCompressed(String text, String expected) throws Exception {
     Plan plan = TextFormat.parse(text, Plan.class);

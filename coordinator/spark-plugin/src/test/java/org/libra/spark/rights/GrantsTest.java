@@ -148,13 +148,19 @@ class GrantsTest {
   }
 
   @Test
-  void pipelinesAndListenersNeedRights() {
+  void unknownPipelineCommandsAndListenersNeedRights() {
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder();
     request
         .getPlanBuilder()
         .getCommandBuilder()
         .getPipelineCommandBuilder()
         .getCreateDataflowGraphBuilder();
+    assertEquals(List.of(), rights(request));
+    request
+        .getPlanBuilder()
+        .getCommandBuilder()
+        .getPipelineCommandBuilder()
+        .getDefineFlowQueryFunctionResultBuilder();
     assertEquals(List.of(Right.OWN), rights(request));
     request
         .getPlanBuilder()

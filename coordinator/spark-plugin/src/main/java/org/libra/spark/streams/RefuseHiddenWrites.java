@@ -1,0 +1,65 @@
+package org.libra.spark.streams;
+
+import java.util.List;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.CallStack;
+import org.libra.spark.tables.AddTableLocks;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Refuses to add files to a folder that a streaming query has written. Queries read only the files
+ * in the stream's log {@code _spark_metadata}, so nobody would see the new rows.
+ */
+public final class RefuseHiddenWrites extends Rule<LogicalPlan> {
+  private final SparkSession session;
+
+  public RefuseHiddenWrites(SparkSession session) {
+    this.session = session;
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    for (LogicalPlan command : AddTableLocks.commands(plan)) {
+      if (command instanceof InsertIntoHadoopFsRelationCommand insert
+          && keepsOtherFiles(insert)
+          && hasLogOfStream(insert)
+          && !CallStack.isInExplain()) {
+        String target =
+            insert.catalogTable().isDefined()
+                ? insert.catalogTable().get().identifier().unquotedString()
+                : insert.outputPath().toString();
+        throw Errors.raise(
+            "UNSUPPORTED_INSERT.NOT_ALLOWED",
+            "42809",
+            "A streaming query has written "
+                + target
+                + ". Queries read only the files in its log _spark_metadata, and would not see"
+                + " these rows. Write them to another table, or use a table format such as Delta"
+                + " or Iceberg.");
+      }
+    }
+    return plan;
+  }
+
+  private static boolean keepsOtherFiles(InsertIntoHadoopFsRelationCommand insert) {
+    return insert.mode() == SaveMode.Append
+        || (insert.mode() == SaveMode.Overwrite
+            && (insert.staticPartitions().nonEmpty() || insert.dynamicPartitionOverwrite()));
+  }
+
+  private boolean hasLogOfStream(InsertIntoHadoopFsRelationCommand insert) {
+    // Spark has looked for the log when it resolved the table. Most inserts need no second look.
+    return insert.fileIndex().forall(MetadataLogFileIndex.class::isInstance)
+        && FileStreamSink.hasMetadata(
+            CollectionConverters.asScala(List.of(insert.outputPath().toString())).toList(),
+            session.sessionState().newHadoopConfWithOptions(insert.options()),
+            session.sessionState().conf());
+  }
+}
