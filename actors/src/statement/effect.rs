@@ -223,8 +223,10 @@ fn is_refusal(error: &StatementError) -> bool {
     let states = ["42", "0A", "0L", "21", "22", "2B"];
     // The old errors of the parser and the analyzer have no SQLSTATE. Hive's metastore errors are above 3000.
     let old_classes = ["_LEGACY_ERROR_TEMP_0", "_LEGACY_ERROR_TEMP_1"];
-    // Class 42 also has errors such as `FAILED_RENAME_PATH`.
-    !class.contains("FAILED")
+    // These are errors of the file system, such as `FAILED_RENAME_PATH`. The last one can end a TRUNCATE halfway.
+    let is_of_files = class.contains("FAILED")
+        || ["RENAME_SRC_PATH_NOT_FOUND", "_LEGACY_ERROR_TEMP_1268"].contains(&class);
+    !is_of_files
         && (states.iter().any(|it| error.sql_state.starts_with(it))
             || old_classes.iter().any(|it| class.starts_with(it)))
 }
@@ -232,8 +234,9 @@ fn is_refusal(error: &StatementError) -> bool {
 /// Whether the error can only come from the parser or the analyzer. This is stricter than [`is_refusal`], because a
 /// plain OVERWRITE deletes the old files before Spark has checked everything.
 fn is_of_analysis(error: &StatementError) -> bool {
-    const PREFIXES: [&str; 9] = [
+    const PREFIXES: [&str; 10] = [
         "PARSE_",
+        "_LEGACY_ERROR_TEMP_0",
         "INVALID_SQL_SYNTAX",
         "UNRESOLVED_",
         "AMBIGUOUS_",
@@ -374,6 +377,12 @@ mod tests {
             (
                 "ALTER TABLE t RENAME TO u",
                 ("FAILED_RENAME_PATH", "42K04"),
+                Some(InCommand),
+                false,
+            ),
+            (
+                "TRUNCATE TABLE t",
+                ("_LEGACY_ERROR_TEMP_1268", ""),
                 Some(InCommand),
                 false,
             ),

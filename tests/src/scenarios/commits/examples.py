@@ -36,6 +36,12 @@ def each_kind_of_statement_says_what_it_has_written(libra, *_):
         (f"BEGIN DECLARE n INT; SET n = 1; INSERT INTO kinds {BAD_ROWS}; END", "no", "bad row"),
         ("BEGIN INSERT INTO kinds VALUES (1, 1); SELECT * FROM nothing; END", "unknown", "TABLE_OR_VIEW_NOT_FOUND"),
         ("BEGIN ALTER TABLE kinds SET TBLPROPERTIES (a = 1); DROP TABLE nothing; END", "unknown", "TABLE_OR_VIEW_NOT_FOUND"),
+        ("CREATE TABLE parts (id INT, p INT) USING csv PARTITIONED BY (p)", "yes", ""),
+        ("ALTER TABLE parts ADD PARTITION (p = 1)", "yes", ""),
+        ("ALTER TABLE parts ADD PARTITION (p = 2) PARTITION (p = 1)", "no", "PARTITIONS_ALREADY_EXIST"),
+        ("SET spark.sql.addPartitionInBatch.size = 1", None, ""),
+        ("ALTER TABLE parts ADD PARTITION (p = 2) PARTITION (p = 1)", "unknown", "PARTITIONS_ALREADY_EXIST"),
+        ("RESET spark.sql.addPartitionInBatch.size", None, ""),
         ("EXECUTE IMMEDIATE 'INSERT INTO nothing VALUES (1)'", "no", "TABLE_OR_VIEW_NOT_FOUND"),
     ]:
         end = libra.sql(code)

@@ -64,6 +64,8 @@ class Series:
         self.name = f"{write.name} on {files.name}"
         self.before = None
         self.untried = []
+        # How many of the first untried faults a full run must try.
+        self.urgent = 0
 
     def prepare(self):
         if self.before is None:
@@ -79,7 +81,8 @@ class Series:
         read = self.libra.sql(f"SELECT id, p FROM {self.table}")
         assert read.has_succeeded or read.error.startswith("TABLE_OR_VIEW_NOT_FOUND"), read.error
         has_partitions = read.has_succeeded and "PARTITIONED" in (self.write.table or "PARTITIONED")
-        partitions = self.libra.rows(f"SHOW PARTITIONS {self.table}") if has_partitions else []
+        # This fails for a table that CREATE TABLE AS has left without its partitions.
+        partitions = self.libra.sql(f"SHOW PARTITIONS {self.table}").rows if has_partitions else []
         return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.folder}")
 
     def run(self, fault):
@@ -115,22 +118,25 @@ class Series:
         return None
 
     def draw_faults(self, dice):
-        """Runs the write once to learn its steps. Each step gets a fault before one gets its second."""
+        """Runs the write once to learn its steps. Puts the faults in order: those of the commit come first."""
         end, steps, _, broken = self.run(None)
         assert end.has_succeeded and not broken, f"{self.name}: {end.error} {broken}"
         rounds = collections.defaultdict(list)
         numbers = collections.Counter()
-        for step in steps:
+        # A commit begins by looking for the marker in its job's folder.
+        commit = next(n for n, it in enumerate(steps) if it.name == "status" and it.paths[0].endswith("/_temporary/job"))
+        for index, step in enumerate(steps):
             kinds = [("before", True), ("after", True)] if step.is_change else [("before", True)]
             if step.service == "files":
                 kinds += [("before", False)] + [("after", False), ("refused", False)] * step.is_change
             dice.shuffle(kinds)
             for turn, kind in enumerate(kinds):
-                # The steps that change the table matter most, so all their faults come early.
-                rounds[min(turn, 1) - 1 if step.is_change else turn].append(Fault(step.service, numbers[step.service], *kind))
+                is_early = step.is_change or (turn == 0 and (index >= commit or dice.random() < 0.15))
+                rounds[0 if is_early else turn + 1].append(Fault(step.service, numbers[step.service], *kind))
             numbers[step.service] += 1
         for turn in sorted(rounds):
             self.untried += dice.sample(rounds[turn], len(rounds[turn]))
+        self.urgent = len(rounds[0])
         return len(steps)
 
 
@@ -163,9 +169,15 @@ def main():
     all_series = [Series(libra, faults, files, write) for files, write in chosen]
     counts["steps of the writes"] = sum(series.draw_faults(dice) for series in all_series)
     hit = set()
-    while (counts[NO] < setup["count"] or not counts[UNKNOWN]) and any(it.untried for it in all_series):
-        for series in (it for it in all_series if it.untried):
+    print(sum(it.urgent for it in all_series), "faults in commits", flush=True)
+
+    def goes_on(series):
+        return series.untried and (counts[NO] < setup["count"] or not counts[UNKNOWN] or (series.urgent > 0 and not setup["short"]))
+
+    while any(map(goes_on, all_series)):
+        for series in filter(goes_on, all_series):
             fault = series.untried.pop(0)
+            series.urgent -= 1
             end, _, failed, wrong = series.run(fault)
             if failed:
                 hit.add((series.name, fault.service, fault.number))

@@ -16,10 +16,12 @@ import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCapability;
+import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cancel.CancellableWrite.Phase;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
@@ -115,6 +117,11 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)
         && !(command instanceof CreateDataSourceTableAsSelectCommand)) {
       VisibleChanges.beginCatalogCommand();
+    } else if (command instanceof AlterTableAddPartitionCommand add
+        && add.partitionSpecsAndLocs().size()
+            > Integer.parseInt(SQLConf.get().getConfString("spark.sql.addPartitionInBatch.size"))) {
+      // Spark adds the partitions in batches, and the metastore can refuse a later batch.
+      VisibleChanges.beginChange();
     } else if (command instanceof ExternalCommandExecutor external
         ? external.runner().getClass().getName().startsWith("org.libra.")
         : isDelta ? DeltaLogStore.isInstalled() : DDL.matcher(name).matches()) {
