@@ -34,7 +34,7 @@ import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.tables.TableVersions;
-import org.libra.spark.tables.UndoableFiles;
+import org.libra.spark.writes.UndoableFiles;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;

@@ -33,16 +33,16 @@ import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
 import org.libra.spark.tables.InvalidateStaleTables;
 import org.libra.spark.tables.PassSaveModeToCommit;
-import org.libra.spark.tables.RecordVisibleChanges;
 import org.libra.spark.tables.RefreshCachedSnapshots;
 import org.libra.spark.tables.RefreshFileLists;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.tables.RefuseHalfWrittenTables;
-import org.libra.spark.tables.RegisterCancellableWrites;
 import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 import org.libra.spark.views.MetricViews;
+import org.libra.spark.writes.RecordVisibleChanges;
+import org.libra.spark.writes.RegisterCancellableWrites;
 import scala.Option;
 import scala.runtime.BoxedUnit;
 

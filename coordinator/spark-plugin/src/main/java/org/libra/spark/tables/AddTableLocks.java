@@ -72,7 +72,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
    * Returns whether EXPLAIN is planning this statement. EXPLAIN must show the original plan,
    * without the plug-in's changes.
    */
-  static boolean isExplained() {
+  public static boolean isExplained() {
     return CallStack.isInExplain();
   }
 

@@ -67,7 +67,7 @@ public final class Folders {
   }
 
   /** Creates a folder and its parents. Retries, like {@link #createEmptyFile}. */
-  static void create(FileSystem fs, Path folder) throws IOException {
+  public static void create(FileSystem fs, Path folder) throws IOException {
     retry(() -> fs.mkdirs(folder));
   }
 

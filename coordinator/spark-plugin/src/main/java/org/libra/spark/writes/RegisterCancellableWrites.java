@@ -1,4 +1,4 @@
-package org.libra.spark.tables;
+package org.libra.spark.writes;
 
 import java.util.List;
 import java.util.Locale;
@@ -23,6 +23,8 @@ import org.libra.spark.cancel.CancellableWrite.Phase;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
+import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.TableSettings;
 
 /**
  * Finds the operations that consist of one write, and tells {@link CancellableWrite} how they

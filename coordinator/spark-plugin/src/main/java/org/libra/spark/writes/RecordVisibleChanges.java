@@ -1,4 +1,4 @@
-package org.libra.spark.tables;
+package org.libra.spark.writes;
 
 import java.util.Collections;
 import java.util.Locale;
@@ -28,6 +28,8 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.TableSettings;
 
 /**
  * Tells {@link VisibleChanges} about each command that is going to run, and about each change of

@@ -1,4 +1,4 @@
-package org.libra.spark.tables;
+package org.libra.spark.writes;
 
 import java.io.File;
 import java.io.IOException;
@@ -15,6 +15,7 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.util.Progressable;
+import org.libra.spark.tables.Folders;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
