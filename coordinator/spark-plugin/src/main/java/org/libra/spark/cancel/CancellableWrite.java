@@ -62,12 +62,18 @@ public final class CancellableWrite {
 
   /** Registers the current thread's operation as a single write. */
   public static CancellableWrite register() {
-    return ALL.computeIfAbsent(VisibleChanges.currentKey(), id -> new CancellableWrite());
+    return ALL.computeIfAbsent(currentKey(), id -> new CancellableWrite());
   }
 
   /** Returns the write of this thread's operation; null if the operation is not a single write. */
   public static CancellableWrite current() {
-    return ALL.get(VisibleChanges.currentKey());
+    return ALL.get(currentKey());
+  }
+
+  private static String currentKey() {
+    return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
+        + "/"
+        + DriverContext.clientOperationId();
   }
 
   /**

@@ -23,6 +23,8 @@ public final class VisibleChanges {
   private boolean isInCommit;
   private boolean mayHaveChanged;
   private boolean isInUnseenCommand;
+
+  /** Whether the operation has several steps, as a script, a procedure or a pipeline has. */
   private boolean isScript;
 
   /** Whether the next change is a call to the catalog. The plug-in cannot refuse such a call. */
@@ -48,6 +50,7 @@ public final class VisibleChanges {
     // A compressed plan counts as a relation or as an ordinary write: only these grow so large.
     if (request.getPlan().hasCommand()) {
       Command.CommandTypeCase type = request.getPlan().getCommand().getCommandTypeCase();
+      changes.isScript = type == Command.CommandTypeCase.PIPELINE_COMMAND;
       switch (type) {
         case SQL_COMMAND,
             WRITE_OPERATION,
@@ -83,11 +86,15 @@ public final class VisibleChanges {
     ALL.putIfAbsent(request.getSessionId() + "/" + request.getOperationId(), changes);
   }
 
-  /** Returns the key of this thread's operation. */
-  static String currentKey() {
+  /**
+   * Returns the key of this thread's operation, also while a library uses a job group of its own. A
+   * streaming query has none: its statement says "unknown" from its start on.
+   */
+  private static String currentKey() {
+    boolean isStream = DriverContext.localProperty(DriverContext.STREAM_ID_PROPERTY) != null;
     return DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY)
         + "/"
-        + DriverContext.clientOperationId();
+        + (isStream ? null : DriverContext.localProperty(DriverContext.OPERATION_ID_PROPERTY));
   }
 
   private static void update(Consumer<VisibleChanges> change) {

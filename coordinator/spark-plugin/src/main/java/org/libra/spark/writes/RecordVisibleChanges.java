@@ -71,6 +71,7 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
       if (plan instanceof Call call && call.execute()) {
+        VisibleChanges.noteScript();
         VisibleChanges.beginChange();
       }
       return plan;
@@ -79,7 +80,7 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (DriverContext.clientOperationId().isEmpty()) {
+    if (DriverContext.localProperty(DriverContext.OPERATION_ID_PROPERTY) == null) {
       return plan;
     }
     for (LogicalPlan command : AddTableLocks.commands(plan)) {
