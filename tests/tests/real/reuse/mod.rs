@@ -49,6 +49,25 @@ async fn run(api: &Api, session: &str, sql: &str) -> Result<Statement> {
     Ok(statement)
 }
 
+#[tokio::test]
+async fn long_real_an_unknown_extension_prevents_reuse() -> Result<()> {
+    // Spark only warns of an extension whose class is missing.
+    let spark = SparkServer::builder().conf("spark.sql.extensions", "org.example.Checks");
+    let spark = start_at_noon(spark).await?;
+    let node = Libra::on(&spark.endpoint()).start().await?;
+    run(
+        &node.api,
+        "default",
+        "CREATE TABLE numbers USING parquet AS SELECT 1 AS id",
+    )
+    .await?;
+    for _ in 0..2 {
+        let reason = run(&node.api, "default", QUERY).await?.not_reused;
+        ensure!(reason.is_some_and(|it| it.contains("org.example.Checks")));
+    }
+    Ok(())
+}
+
 /// Submits [`QUERY`], and returns its id once it waits for this reason.
 async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String> {
     let job = api.submit(session, &Submit::sql(QUERY)).await?.job_id;

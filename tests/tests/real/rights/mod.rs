@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Cluster, Libra, LibraBuilder, Profile, SparkServer, Submit, libra, run_users, tokens_of_users,
-    until_some,
+    Cluster, Libra, LibraBuilder, Profile, SparkServer, Submit, Yarn, libra, run_users,
+    tokens_of_users, until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, repeats};
 
@@ -81,6 +81,28 @@ async fn real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
     let (node, tokens) = run_with_rights(node, "real/rights/threads.py", &["turns"]).await?;
     spark.kill()?;
     run_users("real/rights/threads.py", &node, &[&tokens, "killed"]).await
+}
+
+#[tokio::test]
+async fn long_real_paths_and_reuse_follow_hdfs() -> Result<()> {
+    let hdfs = Yarn::start_only_hdfs().await?;
+    let [files, web] = hdfs.hdfs_urls();
+    let spark = SparkServer::builder()
+        .with_plugin()
+        .conf("spark.hadoop.fs.defaultFS", &files)
+        .conf("spark.hadoop.dfs.replication", "1")
+        .conf("spark.sql.warehouse.dir", &format!("{files}/warehouse"))
+        // Spark only warns of an extension whose class is missing.
+        .conf("spark.sql.extensions", "org.example.Shapes")
+        .conf("spark.libra.reuseWithExtensions", "org.example.Shapes");
+    let spark = spark.start().await?;
+    run_with_rights(
+        Libra::on(&spark.endpoint()),
+        "real/rights/on_hdfs.py",
+        &[&web],
+    )
+    .await?;
+    Ok(())
 }
 
 #[tokio::test]

@@ -1,0 +1,57 @@
+"""Paths and reuse on a Spark whose default file system is HDFS. After the arguments of `users.py`: the URL of WebHDFS."""
+
+import sys
+import tempfile
+import urllib.request
+from pathlib import Path
+
+from users import DENIED, call, fails, rest
+
+ADMIN, BOB = rest("admin"), rest("bob")
+
+
+def as_superuser(path, operation):
+    url = f"{sys.argv[5]}/webhdfs/v1{path}?user.name=hdfs&op={operation}"
+    urllib.request.urlopen(urllib.request.Request(url, method="PUT"), timeout=60).close()
+
+
+def a_grant_on_hdfs_does_not_open_the_drivers_disk(local):
+    (local / "f.txt").write_text("of the driver")
+    as_superuser(local, "MKDIRS&permission=777")
+    ADMIN(f"GRANT PATH ON '{local}' TO bob")
+    ADMIN("GRANT CREATE ON SCHEMA default TO bob")
+    BOB("CREATE TABLE mine (line STRING) USING text")
+    BOB(f"INSERT OVERWRITE DIRECTORY '{local}/x' USING csv SELECT 1")
+    for sql in (
+        f"LOAD DATA LOCAL INPATH '{local}/f.txt' INTO TABLE mine",
+        f"INSERT OVERWRITE LOCAL DIRECTORY '{local}' USING csv SELECT 1",
+        f"SELECT * FROM text.`file:{local}/f.txt`",
+    ):
+        fails(lambda: BOB(sql), DENIED, f"the files at file:{local}")
+    fails(lambda: BOB("SET fs.defaultFS=file:///"), DENIED, "fs.defaultFS")
+    option = "OPTIONS (fs.defaultFS 'file:///')"
+    fails(lambda: BOB(f"INSERT OVERWRITE DIRECTORY '{local}' USING csv {option} SELECT 1"), DENIED, "option")
+    assert [it.name for it in local.iterdir()] == ["f.txt"]
+
+
+def a_result_is_not_reused_after_a_file_became_unreadable():
+    def query():
+        statement = call("bob", "POST", "sessions/default/statements?wait=50", {"code": "SELECT id FROM numbers"})
+        while "completedAt" not in statement:
+            statement = call("bob", "GET", f"statements/{statement['jobId']}?wait=50")
+        return statement
+
+    BOB("CREATE TABLE numbers USING parquet AS SELECT 1 AS id")
+    [(url,)] = BOB("SELECT _metadata.file_path FROM numbers")
+    file = "/" + url.split("/", 3)[3]
+    as_superuser(file, "SETOWNER&owner=alice")
+    assert query()["state"] == "succeeded" and query().get("reused")
+    as_superuser(file, "SETPERMISSION&permission=600")
+    statement = query()
+    assert statement["state"] == "failed" and "reused" not in statement, statement
+
+
+as_superuser("/warehouse", "MKDIRS&permission=777")
+with tempfile.TemporaryDirectory() as folder:
+    a_grant_on_hdfs_does_not_open_the_drivers_disk(Path(folder))
+a_result_is_not_reused_after_a_file_became_unreadable()
