@@ -104,12 +104,10 @@ impl Connect {
         let request = ConfigRequest::decode(message.clone()).map_err(malformed)?;
         let operation = request.operation.and_then(|it| it.op_type);
         let is_change = matches!(operation, Some(OpType::Set(_) | OpType::Unset(_)));
-        if let Some(OpType::Set(set)) = operation {
-            let keys = || set.pairs.iter().map(|pair| &pair.key);
-            if let Some(key) = keys().find(|key| is_job_property(key)) {
-                return Err(status::of_spark(&cannot_set(key)).into());
-            }
-            self.service.check_locked_settings(&call.caller, keys())?;
+        if let Some(OpType::Set(set)) = operation
+            && let Some(pair) = set.pairs.iter().find(|it| is_job_property(&it.key))
+        {
+            return Err(status::of_spark(&cannot_set(&pair.key)).into());
         }
         let response = self.forward(call, message).await?;
         if is_change {

@@ -284,7 +284,7 @@ impl Service {
     ///
     /// # Errors
     /// When the caller may not set one of the keys.
-    pub fn check_locked_settings<'a>(
+    pub(crate) fn check_locked_settings<'a>(
         &self,
         caller: &Caller,
         mut keys: impl Iterator<Item = &'a String>,

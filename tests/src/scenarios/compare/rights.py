@@ -71,7 +71,12 @@ CALLS = [
 
 
 # The settings about writing that users may not change while rights are on.
-LOCKED = {"spark.sql.hive.caseSensitiveInferenceMode", "spark.sql.hive.initializeMetastoreFormatClasses"}
+LOCKED = {
+    "spark.sql.files.archive.reader.enabled",
+    "spark.sql.hive.caseSensitiveInferenceMode",
+    "spark.sql.hive.initializeMetastoreFormatClasses",
+    "spark.sql.hive.manageFilesourcePartitions",
+}
 
 
 class Rights:

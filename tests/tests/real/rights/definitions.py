@@ -8,7 +8,8 @@ import sys
 import time
 import traceback
 
-from users import DENIED, call, fails, session, shell, through_all_ports
+from pyspark.sql import SparkSession
+from users import DENIED, call, fails, remote, session, shell, through_all_ports
 
 USERS = through_all_ports()
 ADMIN, ALICE, BOB = (USERS[name][0] for name in ("admin", "alice", "bob"))
@@ -33,6 +34,18 @@ def locked_settings_are_refused_on_each_way():
         fails(lambda: BOB(f"EXECUTE IMMEDIATE 'SET {key} = true'"), DENIED, key)
         fails(lambda: spark.conf.set(key, "true"), DENIED, key)
         fails(lambda: call("bob", "POST", "sessions", {"conf": {key: "true"}}), DENIED, key)
+
+
+def a_program_may_begin_with_static_settings():
+    builder = SparkSession.builder.remote(remote("bob")).enableHiveSupport().config(CORRUPT, "bad")
+    assert builder.config("spark.sql.warehouse.dir", "/none").create().table("hr.names").count() == 1
+
+
+def a_table_of_a_database_takes_only_tuning_as_options():
+    ADMIN("CREATE TABLE hr.remote USING jdbc OPTIONS (url 'jdbc:derby:memory:hr;create=true', dbtable '(VALUES 1) AS t(a)')")
+    ADMIN("GRANT SELECT ON hr.remote TO bob")
+    assert BOB("SELECT * FROM hr.remote WITH ('fetchsize' = '5')") == [(1,)]
+    fails(lambda: BOB("SELECT * FROM hr.remote WITH ('sessionInitStatement' = 'VALUES 1')"), DENIED, "option")
 
 
 def the_operators_default_holds_for_users():
@@ -93,6 +106,8 @@ def main():
     failures = 0
     for check in [
         locked_settings_are_refused_on_each_way,
+        a_program_may_begin_with_static_settings,
+        a_table_of_a_database_takes_only_tuning_as_options,
         the_operators_default_holds_for_users,
         a_metric_view_has_the_rights_of_a_view,
         only_its_creator_drops_a_global_temporary_view,

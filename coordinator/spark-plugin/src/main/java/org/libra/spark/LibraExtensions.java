@@ -17,6 +17,7 @@ import org.libra.spark.metadata.JdbcMetadata;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
+import org.libra.spark.rights.CheckReaderOptions;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.InlineCurrentUser;
@@ -108,6 +109,7 @@ final class LibraExtensions {
     extensions.injectHintResolutionRule(
         session -> new CheckTableFormatRights((SparkSession) session));
     extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
+    extensions.injectHintResolutionRule(session -> new CheckReaderOptions((SparkSession) session));
     extensions.injectPostHocResolutionRule(session -> new RecordSchemaOwner());
     extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
     extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));

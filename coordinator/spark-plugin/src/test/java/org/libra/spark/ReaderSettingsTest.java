@@ -131,6 +131,31 @@ class ReaderSettingsTest {
   }
 
   @Test
+  void aViewOfTheReaderPassesNoSettingOn() {
+    String flag = "spark.sql.legacy.useCurrentConfigsForView";
+    server.grant("CREATE", "b", "bob");
+    Session bob = server.session("bob");
+    bob.run("CREATE VIEW b.outer AS SELECT * FROM a.csv");
+    String alter =
+        "ALTER VIEW b.outer SET TBLPROPERTIES ('view.sqlConfig.%s' = 'true', 'view.sqlConfig.spark.sql.parser.escapedStringLiterals' = 'true')"
+            .formatted(flag);
+    assertTrue(bob.attempt(alter).contains(DENIED));
+    String unchecked = server.inMode("OFF", () -> bob.run(alter, "SELECT * FROM b.outer"));
+    assertTrue(unchecked.contains(WORD), unchecked);
+    String checked = bob.attempt("SELECT * FROM b.outer");
+    assertTrue(checked.contains(DENIED) && checked.contains(flag), checked);
+  }
+
+  @Test
+  void optionsOfARefusedReadDoNotReachAView() {
+    Session bob = server.session("bob");
+    // Without its own right, the table would be in the session's cache before the column is missed.
+    String outcome = bob.attempt("SELECT missing FROM a.t_csv WITH ('pathGlobFilter' = 'none')");
+    assertTrue(outcome.contains(DENIED), outcome);
+    assertEquals(rows, bob.run(READ));
+  }
+
+  @Test
   void usualSettingsKeepWorking() {
     assertEquals(
         rows,

@@ -3,13 +3,14 @@ package org.libra.spark;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.function.Supplier;
 import org.apache.spark.sql.Row;
-import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.LocalSpark;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
@@ -46,15 +47,11 @@ final class ServerWithRights implements AutoCloseable {
     }
 
     <T> T as(Supplier<T> action) {
-      CurrentUserContext.CURRENT_USER().set(user);
-      Caller.setCurrent(
-          Caller.of(user, new CallerInfo(List.of(), user.equals("admin"), false, false)));
-      try {
-        return action.get();
-      } finally {
-        Caller.setCurrent(null);
-        CurrentUserContext.CURRENT_USER().remove();
-      }
+      Caller caller =
+          Caller.of(user, new CallerInfo(List.of(), user.equals("admin"), false, false));
+      List<T> result = new ArrayList<>();
+      new RequestContext(caller, user, Map.of()).serve(() -> result.add(action.get()));
+      return result.get(0);
     }
   }
 

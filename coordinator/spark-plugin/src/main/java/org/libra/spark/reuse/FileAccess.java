@@ -4,6 +4,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.util.Collection;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
@@ -60,17 +61,25 @@ final class FileAccess {
   }
 
   private static void checkFolder(FileSystem fileSystem, Path folder) throws IOException {
+    Set<List<Object>> checked = new HashSet<>();
     for (FileStatus entry : fileSystem.listStatus(folder)) {
       if (entry.isDirectory()) {
         checkFolder(fileSystem, entry.getPath());
-      } else {
+      } else if (isLocal(fileSystem)
+          || entry.hasAcl()
+          // One call answers for all files of a folder that have equal permissions.
+          || checked.add(List.of(entry.getOwner(), entry.getGroup(), entry.getPermission()))) {
         checkFile(fileSystem, entry.getPath());
       }
     }
   }
 
+  private static boolean isLocal(FileSystem fileSystem) {
+    return fileSystem.getUri().getScheme().equals("file");
+  }
+
   private static void checkFile(FileSystem fileSystem, Path file) throws IOException {
-    if (!fileSystem.getUri().getScheme().equals("file")) {
+    if (!isLocal(fileSystem)) {
       fileSystem.access(file, FsAction.READ);
     } else if (!Files.isReadable(java.nio.file.Path.of(file.toUri().getPath()))) {
       // Hadoop's own check of a local file starts a process, and ignores ACLs.

@@ -20,6 +20,7 @@ import org.apache.spark.sql.catalyst.analysis.ResolvedTempView;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
+import org.apache.spark.sql.catalyst.catalog.CatalogUtils;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -62,6 +63,7 @@ import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRe
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.SparkClasses;
@@ -117,7 +119,7 @@ public final class RequiredRights {
   /** Matches the options that name another file or folder than that of the data. */
   private static final Pattern FILE_OPTIONS =
       Pattern.compile(
-          "avroSchemaUrl|rowValidationXSDPath|sourceArchiveDir", Pattern.CASE_INSENSITIVE);
+          "avro\\.?Schema\\.?Url|rowValidationXSDPath|sourceArchiveDir", Pattern.CASE_INSENSITIVE);
 
   /** Matches the classes of Hive's formats that read only the files in their table's folder. */
   private static final Pattern HIVE_FORMATS =
@@ -398,6 +400,7 @@ public final class RequiredRights {
   private void addView(View view, Caller caller) {
     if (view.isTempView()) {
       add(view.child(), caller);
+      addSettingsOfView(view, caller);
       String creator = view.desc().owner();
       if (GlobalTempViews.isGlobal(view.desc().identifier(), session)
           && !creator.equals(caller.name())) {
@@ -415,7 +418,34 @@ public final class RequiredRights {
     hasViewOfOthers |= hasOwner && !owner.equals(Caller.current().name());
     Caller user = hasOwner ? grants.lookUpUser(owner) : caller;
     add(view.child(), user);
+    addSettingsOfView(view, user);
     MetricViews.measuresOf(view).forEach(measure -> add(measure, user));
+  }
+
+  /**
+   * Refuses a view that has kept a locked setting of its creator's session, if it reads a view of
+   * another owner. Spark passes some settings on to that view.
+   */
+  private void addSettingsOfView(View view, Caller owner) {
+    if (!grants.requiresRightsCheck(Caller.current())) {
+      return;
+    }
+    CollectionConverters.asJava(view.desc().viewSQLConfigs())
+        .forEach(
+            (key, value) -> {
+              if (SessionSettings.judge(key, value, session).access() == SettingRules.Access.LOCKED
+                  && PlanRewrite.allNodes(view.child()).stream()
+                      .anyMatch(
+                          it ->
+                              it instanceof View inner
+                                  && !inner.isTempView()
+                                  && !inner.desc().owner().equals(owner.name()))) {
+                refuse(
+                    "read a view of another owner through %s, which was created with the setting %s"
+                        .formatted(view.desc().identifier(), key),
+                    owner);
+              }
+            });
   }
 
   private void add(Expression expression, Caller caller) {
@@ -814,7 +844,7 @@ public final class RequiredRights {
       options(properties, caller);
     } else if (value instanceof Map<?, ?> properties
         && (name.equals("properties") || name.equals("props"))) {
-      places(properties, PLACES, caller);
+      properties(properties, Option.empty(), caller);
     } else if (value instanceof Seq<?> parts
         && name.equals("table")
         && parts.nonEmpty()
@@ -977,7 +1007,7 @@ public final class RequiredRights {
     storage(
         table.storage(), known == null ? CatalogStorageFormat.empty() : known.storage(), caller);
     if (known == null || demand.creates()) {
-      places(table.properties(), PLACES, caller);
+      properties(table.properties(), Option.apply(known), caller);
     }
     if (known == null || !known.provider().equals(table.provider())) {
       element("provider", table.provider(), demand, caller);
@@ -991,7 +1021,8 @@ public final class RequiredRights {
    */
   private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
     if (!storage.locationUri().equals(known.locationUri())) {
-      element("location", storage.locationUri().map(Object::toString), Demand.NONE, caller);
+      element(
+          "location", storage.locationUri().map(CatalogUtils::URIToString), Demand.NONE, caller);
     }
     if (!storage.properties().equals(known.properties())) {
       options(storage.properties(), caller);
@@ -1136,6 +1167,12 @@ public final class RequiredRights {
     addedOptions(options, Option.empty(), caller);
   }
 
+  /** Checks new properties of a table, view or schema. Some formats use them as options. */
+  private void properties(Map<?, ?> properties, Option<CatalogTable> known, Caller caller) {
+    places(properties, PLACES, caller);
+    addedOptions(properties, known, caller);
+  }
+
   /** Checks the options of a reader or writer, apart from those that its table has itself. */
   private void addedOptions(Map<?, ?> options, Option<CatalogTable> table, Caller caller) {
     for (var option : CollectionConverters.asJava(options).entrySet()) {
@@ -1153,6 +1190,8 @@ public final class RequiredRights {
     SettingRules.Verdict verdict = SettingRules.ofOption(key);
     if (FILE_OPTIONS.matcher(key).matches()) {
       path(value, caller);
+    } else if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
+      refuse("set the property " + key + ", which decides what a view means", caller);
     } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
       refuse("use the option " + key + ", which " + verdict.reason(), caller);
     }

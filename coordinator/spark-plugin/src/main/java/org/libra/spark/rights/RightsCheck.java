@@ -9,6 +9,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
+import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
@@ -119,10 +120,14 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.current();
-    if (plan instanceof SetCommand set && set.kv().isDefined() && set.kv().get()._2().isDefined()) {
-      checkSetting(set.kv().get()._1(), set.kv().get()._2().get(), session);
-    }
     if (grants.requiresRightsCheck(Caller.current())) {
+      if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
+        List<RequiredRight> missing =
+            needsToSet(set.kv().get()._1(), set.kv().get()._2().get(), Caller.current(), session);
+        if (!missing.isEmpty()) {
+          refuse(missing, grants, Caller.current());
+        }
+      }
       RequiredRights needs = new RequiredRights(session, grants);
       needs.add(plan, Caller.current());
       refuse(needs, grants);
@@ -156,16 +161,20 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Refuses the statement if rights are enforced. Otherwise it only records the missing rights. */
   static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!grants.isEnforcedFor(caller)) {
-      OperationTracker.recordMissingRights(missing);
-      missing.stream()
-          .filter(need -> need.object().kind() == Securable.Kind.ACTION)
-          .forEach(
-              need ->
-                  NOT_GRANTABLE.put(
-                      need.caller().name() + " may not " + need.describeDeniedAction(), true));
+      report(missing);
       return;
     }
     throw denied(missing, caller);
+  }
+
+  /** Records what a request would lack if rights were enforced. */
+  private static void report(List<RequiredRight> missing) {
+    OperationTracker.recordMissingRights(missing);
+    for (RequiredRight need : missing) {
+      if (need.object().kind() == Securable.Kind.ACTION) {
+        NOT_GRANTABLE.put(need.caller().name() + " may not " + need.describeDeniedAction(), true);
+      }
+    }
   }
 
   /** Returns the last actions that the mode report has let through, and that no grant allows. */
@@ -175,21 +184,15 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     return actions;
   }
 
-  /**
-   * Refuses a SET statement for a locked setting. Clients can also change settings without SQL. The
-   * coordinator refuses those requests, and {@link RequiredRights} looks at the session again.
-   */
-  private static void checkSetting(String key, String value, SparkSession session) {
-    Grants grants = Grants.current();
-    Caller caller = Caller.current();
-    if (!grants.requiresRightsCheck(caller) || caller.isAdmin()) {
-      return;
-    }
+  /** Returns what a caller lacks to change a setting: nothing, unless the setting is locked. */
+  private static List<RequiredRight> needsToSet(
+      String key, String value, Caller caller, SparkSession session) {
     SettingRules.Verdict verdict = SessionSettings.judge(key, value, session);
-    if (verdict.access() == SettingRules.Access.LOCKED) {
-      Securable action = Securable.adminAction("set " + key + ", which " + verdict.reason());
-      refuse(List.of(new RequiredRight(caller, Right.OWN, action)), grants, caller);
+    if (verdict.access() != SettingRules.Access.LOCKED || caller.isAdmin()) {
+      return List.of();
     }
+    Securable action = Securable.adminAction("set " + key + ", which " + verdict.reason());
+    return List.of(new RequiredRight(caller, Right.OWN, action));
   }
 
   /**
@@ -206,11 +209,13 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     if (missing.isEmpty()) {
       return false;
     }
-    OperationTracker.recordMissingRights(missing);
-    if (grants.isEnforcedFor(caller)) {
-      Errors.failCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+    if (!grants.isEnforcedFor(caller)) {
+      report(missing);
+      return false;
     }
-    return grants.isEnforcedFor(caller);
+    OperationTracker.recordMissingRights(missing);
+    Errors.failCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+    return true;
   }
 
   /** Returns the rights that a request needs for actions that Spark's analyzer never sees. */
@@ -220,6 +225,16 @@ public final class RightsCheck extends Rule<LogicalPlan> {
           upload.getBatch().getArtifactsList().stream().map(artifact -> artifact.getName());
       return Stream.concat(Stream.of(upload.getBeginChunk().getName()), names)
           .flatMap(name -> needOfUpload(Path.of(name).normalize(), caller).stream())
+          .toList();
+    }
+    // A request without a user is a coordinator's, which has checked the settings of a new session.
+    if (request instanceof ConfigRequest config && !caller.name().isEmpty()) {
+      return config.getOperation().getSet().getPairsList().stream()
+          .flatMap(
+              it ->
+                  needsToSet(
+                      it.getKey(), it.getValue(), caller, SparkSession.getDefaultSession().get())
+                      .stream())
           .toList();
     }
     if (request instanceof ExecutePlanRequest execution

@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.KeyValue;
@@ -30,6 +31,13 @@ public final class SessionSettings {
   /** The keys and values of the coordinators' {@code spark.config}. */
   private static final Set<List<String>> DEFAULTS = ConcurrentHashMap.newKeySet();
 
+  /** Matches the catalogs that Iceberg defines in a session that uses {@code format("iceberg")}. */
+  private static final Pattern OF_ICEBERG =
+      Pattern.compile(
+          "spark\\.sql\\.catalog\\.default_(iceberg|cache_iceberg|rewrite_catalog)"
+              + "(=org\\.apache\\.iceberg\\.spark\\.\\w+|\\.type=hive|\\.default-namespace=default"
+              + "|\\.cache-enabled=false)");
+
   private SessionSettings() {}
 
   /** Call this for each Spark Connect request. It notes the defaults that a coordinator sets. */
@@ -41,10 +49,14 @@ public final class SessionSettings {
     }
   }
 
-  /** Judges a value for a key. The operator's own value is always allowed. */
+  /**
+   * Judges a value for a key. The operator's own value is always allowed. So is a key that no
+   * session can change, because Spark has its own answer for that.
+   */
   public static Verdict judge(String key, String value, SparkSession session) {
     Verdict verdict = SettingRules.ofSetting(key, session.sparkContext().hadoopConfiguration());
-    return verdict.access() != Access.ALLOWED && isConfigured(key, value, session)
+    return verdict.access() != Access.ALLOWED
+            && (isOfServer(key) || isConfigured(key, value, session))
         ? new Verdict(Access.ALLOWED, "")
         : verdict;
   }
@@ -57,12 +69,18 @@ public final class SessionSettings {
       settings.forEach(
           (key, value) -> {
             Verdict verdict = judge(key, value, session);
-            if (verdict.access() != Access.ALLOWED && !SQLConf.isStaticConfigKey(key)) {
+            if (verdict.access() != Access.ALLOWED
+                && !OF_ICEBERG.matcher(key + "=" + value).matches()) {
               restricted.put(key, verdict);
             }
           });
     }
     return restricted;
+  }
+
+  private static boolean isOfServer(String key) {
+    return SQLConf.isStaticConfigKey(key)
+        || (ConfigEntry.findEntry(key) != null && !SQLConf$.MODULE$.containsConfigKey(key));
   }
 
   private static boolean isConfigured(String key, String value, SparkSession session) {

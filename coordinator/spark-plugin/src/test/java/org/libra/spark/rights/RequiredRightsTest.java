@@ -145,6 +145,8 @@ class RequiredRightsTest {
           CREATE SCHEMA n LOCATION 'n'                                | CREATE CATALOG spark_catalog, PATH /WAREHOUSE/n
           LOAD DATA INPATH 'f' INTO TABLE s.own                       | PATH use the path 'f', because it is relative
           LOAD DATA INPATH '/FILES/{a/b,c}' INTO TABLE s.own          | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other folders
+          CREATE TABLE of_bob.n (id INT) USING csv LOCATION '/FILES/{a/b,c}' | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other folders
+          ALTER TABLE s.own SET TBLPROPERTIES ('avro.schema.url' = '/FILES') | PATH /FILES
           SELECT * FROM s.own WITH ('avroSchemaUrl' = '/FILES')       | PATH /FILES
           # Code
           SELECT reflect('java.lang.Math', 'abs', 1)                  | CODE
@@ -198,6 +200,8 @@ class RequiredRightsTest {
                 + " 1",
             "INSERT INTO s.own WITH ('fs.defaultFS' = 'file:///') VALUES (1)",
             "SELECT * FROM s.own WITH ('fs.defaultFS' = 'file:///')",
+            "ALTER TABLE s.own SET TBLPROPERTIES ('fs.defaultFS' = 'file:///')",
+            "CREATE TABLE of_bob.n (id INT) USING csv TBLPROPERTIES ('fs.defaultFS' = 'file:///')",
             "CREATE TABLE of_bob.n (id INT) USING csv OPTIONS (fs.defaultFS 'file:///')")) {
       String missing = rightsOf(sql).missing().toString().toLowerCase(Locale.ROOT);
       assertTrue(missing.contains("use the option fs.defaultfs"), sql + ": " + missing);
