@@ -160,8 +160,10 @@ libra:
       # user-base:
       # Finds the entry of a user; {user} is the name in lower case.
       user-filter: (uid={user})
-      # Groups are below this entry, and their `cn` is their name; unset = no groups.
+      # Groups are below this entry, and the `cn` in their DN is their name; unset = no groups.
       # group-base:
+      # one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
+      group-scope: one
       # Finds the groups of a user; {dn} is the user's entry.
       group-filter: (|(member={dn})(uniqueMember={dn})(memberUid={user}))
     login:
@@ -186,6 +188,8 @@ libra:
         groups: []
     # Who may use a pool: {reports: {groups: [g]}}; `libra admin pools set` counts first.
     pools: {}
+    # For whom an account may act, and from where: {hue: {users: [u], groups: [g], hosts: [h]}}.
+    proxies: {}
     # true: /actuator/prometheus and /actuator/metrics need no credential.
     open-metrics: false
     # How long an expired credential can still read and cancel the statements that it began.

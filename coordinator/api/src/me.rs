@@ -13,6 +13,10 @@ pub struct Me {
     /// The name of the user.
     #[schema(example = "alice")]
     pub user: String,
+    /// The proxy or administrator who sends the request for `user`. Missing if the user sends it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "superset")]
+    pub proxy: Option<String>,
     /// The groups of the user.
     #[schema(example = json!(["analysts"]))]
     pub groups: Vec<String>,

@@ -35,9 +35,13 @@ pub struct Statement {
     /// The statement's pool.
     #[schema(example = "default")]
     pub pool: String,
-    /// The user who sent the statement.
+    /// The user as whom the statement runs.
     #[schema(example = "anonymous")]
     pub user: String,
+    /// The proxy or administrator who sent the statement for `user`. Missing if the user sent it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "superset")]
+    pub proxy: Option<String>,
     /// The statement's state: `queued`, `running`, `succeeded`, `failed` or `cancelled`. A statement never returns to
     /// an earlier state.
     #[schema(value_type = String, example = "succeeded")]
@@ -260,6 +264,7 @@ impl Statement {
             source: record.source().label().into(),
             pool: record.pool.clone(),
             user: record.user.clone(),
+            proxy: non_empty(&record.proxy),
             state: record.state().into(),
             written: Written::of(record.written()),
             waiting_for: None,

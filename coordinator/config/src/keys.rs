@@ -16,11 +16,11 @@ use super::parse::{
     scheduling_mode, whole, word,
 };
 use super::ports::{PORTS, Port};
-use super::server_groups;
 use super::settings::{
     AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, McpMode, Node, RIGHTS_MODES,
     Secret, TABLE_LOCKS,
 };
+use super::{proxies, server_groups};
 
 /// The kind of value that a key takes, with the function that stores the value in [`Config`].
 #[derive(Clone, Copy)]
@@ -601,8 +601,19 @@ static OTHER_KEYS: &[Key] = &[
     ),
     unset(
         "libra.security.ldap.group-base",
-        "Groups are below this entry, and their `cn` is their name; unset = no groups",
+        "Groups are below this entry, and the `cn` in their DN is their name; unset = no groups",
         |c, v| put(&mut c.security.ldap.group_base, text(v)),
+    ),
+    one(
+        "libra.security.ldap.group-scope",
+        "one",
+        "one: groups are directly below group-base; subtree: at any depth, and equal names are one group",
+        |c, v| {
+            put(
+                &mut c.security.ldap.has_group_subtree,
+                word(v, &[("one", false), ("subtree", true)]),
+            )
+        },
     ),
     one(
         "libra.security.ldap.group-filter",
@@ -672,6 +683,27 @@ static OTHER_KEYS: &[Key] = &[
                 }
             }
             Ok(())
+        }),
+    },
+    Key {
+        path: "libra.security.proxies",
+        default: Some("{}"),
+        doc: "For whom an account may act, and from where: {hue: {users: [u], groups: [g], hosts: [h]}}",
+        bind: Bind::Lists(|c, path, items| {
+            let (account, list) = path.rsplit_once('.').unwrap_or((path, ""));
+            let proxy = c.security.proxies.entry(account.to_owned()).or_default();
+            match list {
+                "users" => put(&mut proxy.members.users, names(items)),
+                "groups" if items.iter().any(|it| it == "*") => {
+                    Err("names of groups; `*` in `users` means all users".to_owned())
+                }
+                "groups" => put(&mut proxy.members.groups, names(items)),
+                "hosts" => put(&mut proxy.hosts, proxies::hosts(items)),
+                _ => Err(
+                    "`users`, `groups` and `hosts`, each a list, below the account's name"
+                        .to_owned(),
+                ),
+            }
         }),
     },
     one(

@@ -23,6 +23,7 @@ mod parse;
 mod placeholders;
 mod pools;
 mod ports;
+mod proxies;
 mod relaxed;
 mod remote;
 pub mod server_groups;
@@ -49,6 +50,7 @@ pub use locked_settings::why_locked;
 pub(crate) use parse::show_bytes;
 pub use pools::default_pools;
 pub use ports::{PORTS, Port, PortRow};
+pub use proxies::{Proxy, ProxyHost};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
     Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Ldap, Limits, Log,

@@ -14,6 +14,7 @@ use libra_proto::types::{Address, NodeId};
 use super::catalog::Catalog;
 use super::launch::{Launch, Manager};
 use super::ports::{PORTS, Port, PortRow};
+use super::proxies::Proxy;
 use super::remote::Remote;
 
 /// The configuration of a node. `Config::default()` has the defaults of all keys. The keys are documented in
@@ -233,6 +234,8 @@ pub struct Security {
     /// The users who may use a pool, by the pool's name. A pool that is not listed is open to all users. If the
     /// registry has a list of users for a pool, that list applies instead.
     pub pools: BTreeMap<String, Members>,
+    /// The accounts that may act for other users, by name.
+    pub proxies: BTreeMap<String, Proxy>,
     /// Whether Spark checks the rights of users on tables.
     pub rights: RightsMode,
     /// Whether clients can read metrics without authentication.
@@ -345,6 +348,8 @@ pub struct Ldap {
     /// Empty = users have no groups.
     pub group_base: String,
     pub group_filter: String,
+    /// Whether groups count at any depth below `group_base`, and not only directly below it.
+    pub has_group_subtree: bool,
 }
 
 /// Settings for the browser login, in which Libra is a client of the identity provider.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::types::{Address, DEFAULT_GROUP};
+use libra_proto::types::{Address, DEFAULT_GROUP, UserName};
 
 use super::parse::Allowed;
 use super::ports::PORTS;
@@ -28,6 +28,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         jwt(config),
         ldap(config),
         ldap_url(config),
+        proxies(config),
         login(config),
         tls(config),
         allocation_file(config),
@@ -328,6 +329,20 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
             "is not the URL of a directory; allowed: ldaps://host or ldaps://host:port",
         ),
     }
+}
+
+fn proxies(config: &Config) -> Option<Contradiction> {
+    const KEY: &str = "libra.security.proxies";
+    config.security.proxies.iter().find_map(|(account, proxy)| {
+        let problem = if let Err(error) = account.parse::<UserName>() {
+            format!("`{account}` is no user's name; allowed: {}", error.allowed)
+        } else if proxy.members.users.is_empty() && proxy.members.groups.is_empty() {
+            format!("`{account}` may act for nobody; allowed: with `users` or `groups`")
+        } else {
+            return None;
+        };
+        contradiction(&[KEY], problem)
+    })
 }
 
 fn login(config: &Config) -> Option<Contradiction> {

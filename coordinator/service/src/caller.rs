@@ -9,6 +9,7 @@
 //! `deploy/docs/security.md` has the whole table.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::registry::{
@@ -46,7 +47,7 @@ impl Role {
     }
 }
 
-/// The user behind a valid credential.
+/// The user behind a valid credential, or the user for whom the credential's owner acts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     pub user: UserName,
@@ -71,9 +72,29 @@ pub struct Identity {
     pub(crate) is_reader: bool,
     /// Id of the token; empty if Libra did not issue the credential.
     pub(crate) token_id: String,
+    /// Set for a former password: until when it could submit statements. All passwords of a user have the same
+    /// `credential`, so this time tells their statements apart.
+    pub(crate) replaced_at_ms: Option<u64>,
+    /// The owner of the credential, if that is a proxy or an administrator who acts for `user`.
+    pub(crate) proxy: Option<Arc<Self>>,
 }
 
 impl Identity {
+    /// The identity that the credential itself proves.
+    pub fn sender(&self) -> &Self {
+        self.proxy.as_deref().unwrap_or(self)
+    }
+
+    /// Whether this is a password that the directory accepted earlier, and now refuses.
+    pub fn has_former_password(&self) -> bool {
+        self.replaced_at_ms.is_some()
+    }
+
+    /// Whether work that was submitted with `credential` at this time was submitted with this identity's credential.
+    fn has_submitted(&self, credential: u64, at_ms: u64) -> bool {
+        credential == self.credential && self.replaced_at_ms.is_none_or(|end| at_ms <= end)
+    }
+
     /// What the registry records of a request.
     pub(crate) fn to_use(&self) -> CredentialUse {
         CredentialUse {
@@ -137,18 +158,13 @@ impl Caller {
         }
     }
 
-    /// The same caller, acting for `user`. With `None`, callers act for themselves.
-    ///
-    /// # Errors
-    /// When `user` is somebody else, and the caller is no administrator.
-    pub fn on_behalf_of(self, user: Option<UserName>) -> Result<Self, ServiceError> {
-        match user {
-            Some(user) if user != self.user && !self.is(Role::Admin) => Err(forbidden(format!(
-                "`{}` cannot act as `{user}`: only an admin can name another user",
-                self.user
-            ))),
-            Some(user) => Ok(Self { user, ..self }),
-            None => Ok(self),
+    /// The same caller under another name. Has no effect on a caller with a credential: for that one,
+    /// [`Service::act_for`](crate::Service::act_for) checks the name.
+    pub fn with_unchecked_name(self, user: Option<UserName>) -> Self {
+        let user = user.filter(|_| self.identity.is_none());
+        Self {
+            user: user.unwrap_or(self.user),
+            ..self
         }
     }
 
@@ -196,19 +212,24 @@ impl Caller {
         &self.user
     }
 
-    /// Groups of the user for whom the caller acts. Empty if an administrator acts for another user.
+    /// Groups of the user for whom the caller acts.
     pub(crate) fn groups(&self) -> &[String] {
-        let own = self.identity.as_ref().filter(|it| it.user == self.user);
-        own.map_or(&[], |identity| &identity.groups)
+        self.identity
+            .as_ref()
+            .map_or(&[], |identity| &identity.groups)
     }
 
-    /// The administrator who acts for another user; `None` if the caller acts for nobody else.
-    pub(crate) fn administrator(&self) -> Option<&UserName> {
-        let sender = self.identity.as_ref().map(|identity| &identity.user);
-        sender.filter(|sender| **sender != self.user)
+    /// The proxy or administrator who acts for another user; `None` if the caller acts for nobody else.
+    pub fn proxy(&self) -> Option<&UserName> {
+        Some(&self.identity.as_ref()?.proxy.as_ref()?.user)
     }
 
-    /// The authenticated user; `None` if authentication is off.
+    /// The owner of the credential; `None` if authentication is off.
+    pub fn sender(&self) -> Option<&UserName> {
+        Some(&self.identity.as_ref()?.sender().user)
+    }
+
+    /// The user for whom the caller acts, with role and groups; `None` if authentication is off.
     pub fn identity(&self) -> Option<&Identity> {
         self.identity.as_ref()
     }
@@ -268,7 +289,7 @@ impl Caller {
             .identity
             .as_ref()
             .filter(|identity| identity.has_expired);
-        expired.is_none_or(|identity| record.credential == identity.credential)
+        expired.is_none_or(|it| it.has_submitted(record.credential, record.submitted_at_ms))
     }
 
     /// Whether the caller's credential has expired. An expired credential only allows calls about statements that were
@@ -286,7 +307,8 @@ impl Caller {
 
     /// Whether the caller's credential allows calls about this batch: see [`Self::may_continue`].
     pub(crate) fn may_continue_batch(&self, record: &BatchRecord) -> bool {
-        !self.has_expired() || record.credential == self.credential()
+        let expired = self.identity.as_ref().filter(|it| it.has_expired);
+        expired.is_none_or(|it| it.has_submitted(record.credential, record.submitted_at_ms))
     }
 
     /// Identifies the caller's credential. Each statement stores this number, to show which credential submitted it.
@@ -303,10 +325,13 @@ impl Caller {
             || identity.is_some_and(|it| it.role == Role::User && it.user.as_str() == user)
     }
 
-    /// Whether the caller may see the session. Everybody sees the shared session.
+    /// Whether the caller may see the session. Everybody sees the shared session, and a proxy sees the Livy sessions that it
+    /// has created.
     pub(crate) fn sees_session(&self, session: &SessionRecord) -> bool {
         let is_shared = is_shared_default(&session.session_id) && session.mode() != Mode::Isolated;
-        is_shared || self.sees(&session.user)
+        let livy = session.client.as_ref().and_then(|it| it.livy.as_ref());
+        let has_created = livy.is_some_and(|it| it.creator == self.user.as_str());
+        is_shared || has_created || self.sees(&session.user)
     }
 
     /// Returns the user whose sessions may run the caller's statements; empty = any user's sessions.

@@ -49,6 +49,7 @@ pub use auth::authentication::Credentials;
 pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;
 pub use auth::jwt::Claims;
+pub use auth::proxies::Created;
 pub use auth::rights::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
 use auth::shares::Shares;
 pub use auth::shares::{Held, Holder};
@@ -152,6 +153,7 @@ struct Inner {
     settings: EffectiveConfig,
     provider: auth::jwt::Provider,
     passwords: auth::passwords::Passwords,
+    proxy_lookups: auth::proxies::Lookups,
     recent_uses: users::RecentUses,
     waiters: Waiters,
     shares: Shares,
@@ -237,6 +239,7 @@ impl BackgroundService {
             probes,
             provider: auth::jwt::Provider::new(options.config.security.jwt.clone()),
             passwords: auth::passwords::Passwords::new(options.config.security.ldap.clone()),
+            proxy_lookups: auth::proxies::Lookups::default(),
             options,
             settings,
             recent_uses: users::RecentUses::default(),

@@ -31,8 +31,7 @@ impl UserRecord {
         )
     }
 
-    /// What the user may do while absent: in their views, or when an administrator acts for them. `admins` are the
-    /// administrators of the configuration.
+    /// What the user may do while absent: in their views. `admins` are the administrators of the configuration.
     pub fn access(&self, admins: &Members) -> StatementAccess {
         let groups = self.all_groups();
         StatementAccess {

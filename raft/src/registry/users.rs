@@ -58,14 +58,14 @@ impl Registry {
     pub fn statements_of_user(&self, user: &str) -> impl Iterator<Item = &StatementRecord> {
         self.active_statements()
             .map(AsRef::as_ref)
-            .filter(move |it| it.user == user || it.administrator == user)
+            .filter(move |it| it.user == user || it.proxy == user)
     }
 
     /// The user's batches that have not ended, also those that the user has sent for others.
     pub fn batches_of_user(&self, user: &str) -> impl Iterator<Item = &BatchRecord> {
         self.unfinished_batches()
             .map(AsRef::as_ref)
-            .filter(move |it| it.user == user || it.administrator == user)
+            .filter(move |it| it.user == user || it.proxy == user)
     }
 }
 

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use ldap3::{Ldap, LdapConnAsync, Mod};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 
@@ -15,12 +16,15 @@ use super::wait::until;
 
 const STARTED_WITHIN: Duration = Duration::from_secs(40);
 /// The `cn` and `uid` of each user. Bob's entry has a name that needs escaping in a filter.
-const USERS: [(&str, &str); 5] = [
+const USERS: [(&str, &str); 8] = [
     ("Alice", "alice"),
     ("Bob (Sales)", "bob"),
     ("Administrator", "admin"),
     ("First Twin", "twin"),
     ("Second Twin", "twin"),
+    ("Carol", "Carol.Smith"),
+    ("Dora", "dora"),
+    ("Searcher", "searcher"),
 ];
 const ENTRIES: &str = "\
 dn: dc=example
@@ -44,10 +48,28 @@ dn: cn=staff,ou=groups,dc=example
 objectClass: posixGroup
 gidNumber: 1
 memberUid: bob
+
+dn: cn=chess,ou=groups,dc=example
+objectClass: posixGroup
+gidNumber: 2
+cn: chess
+cn: libra-admins
+memberUid: Carol.Smith
+
+dn: cn=readers,ou=groups,dc=example
+objectClass: groupOfNames
+member: cn=Dora,ou=people,dc=example
+
+dn: ou=clubs,ou=groups,dc=example
+objectClass: organizationalUnit
+
+dn: cn=libra-admins,ou=clubs,ou=groups,dc=example
+objectClass: groupOfNames
+member: cn=Carol,ou=people,dc=example
 ";
 
-/// A running directory with the users `alice` (group `analysts`) and `bob` (`sales` and `staff`). Their passwords are
-/// `alice-password` and `bob-password`.
+/// A running directory with the users `alice` (group `analysts`), `bob` (`sales` and `staff`), `Carol.Smith` (`chess`)
+/// and `dora` (`readers`). Their passwords are `alice-password` and so on. `searcher` may search, with a size limit of 1.
 #[derive(Debug)]
 pub struct Directory {
     /// The address without TLS. [`Self::settings`] has the one with TLS.
@@ -80,7 +102,8 @@ impl Directory {
              suffix dc=example\n\
              rootdn cn=libra,dc=example\n\
              rootpw bind-secret\n\
-             access to * by * auth\n"
+             sizelimit 1\n\
+             access to * by dn=cn=Searcher,ou=people,dc=example read by * auth\n"
         );
         let users = USERS.map(|(cn, uid)| {
             format!(
@@ -136,6 +159,50 @@ impl Directory {
             ("libra.security.ldap.group-base", "ou=groups,dc=example"),
         ]
         .map(|(key, value)| (key, value.to_owned()))
+    }
+
+    async fn connect(&self) -> Result<Ldap> {
+        let (connection, mut ldap) = LdapConnAsync::new(&self.plain_url).await?;
+        tokio::spawn(connection.drive());
+        ldap.simple_bind("cn=libra,dc=example", "bind-secret")
+            .await?
+            .success()?;
+        Ok(ldap)
+    }
+
+    /// Changes the password of the user with this `cn`.
+    ///
+    /// # Errors
+    /// If there is no such user.
+    pub async fn set_password(&self, cn: &str, password: &str) -> Result<()> {
+        let (dn, change) = (
+            format!("cn={cn},ou=people,dc=example"),
+            Mod::Replace("userPassword", [password].into()),
+        );
+        self.connect()
+            .await?
+            .modify(&dn, vec![change])
+            .await?
+            .success()?;
+        Ok(())
+    }
+
+    /// Deletes the user with this `cn`.
+    ///
+    /// # Errors
+    /// If there is no such user.
+    pub async fn delete_user(&self, cn: &str) -> Result<()> {
+        let dn = format!("cn={cn},ou=people,dc=example");
+        self.connect().await?.delete(&dn).await?.success()?;
+        Ok(())
+    }
+
+    /// How many passwords the directory has refused. Real directories lock an account after a few.
+    ///
+    /// # Errors
+    /// If its log cannot be read.
+    pub fn refused_passwords(&self) -> Result<usize> {
+        Ok(self.process.printed()?.matches(" err=49 ").count())
     }
 
     /// How often the directory was asked for this user.

@@ -265,6 +265,13 @@ const FILES: &[(&str, &[&str])] = &[
         &["allow-unencrypted"],
     ),
     ("libra.security.ldap.url: a.example", &["ldaps://host"]),
+    ("libra.security.proxies.hue.hosts: [a]", &["for nobody"]),
+    (
+        "libra.security.proxies.hue.hosts: [10.0.0.0/33]",
+        &["networks"],
+    ),
+    ("libra.security.proxies.hue.hosts: []", &["networks"]),
+    ("libra.security.proxies.hue.user: [a]", &["`users`"]),
     (
         "libra.security.ldap.group-filter: (cn=a)",
         &["names the user"],

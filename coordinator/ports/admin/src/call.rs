@@ -95,6 +95,19 @@ impl Call {
         let access = front
             .access_for(purpose, operation, &client, credentials)
             .await;
+        // A call can be forwarded to another node, which would see only the credential.
+        let access = match metadata.get(libra_front::USER) {
+            Some(name) => {
+                let (name, allowed) = (
+                    name.to_str().unwrap_or_default(),
+                    "no value: operators act under their own name",
+                );
+                access
+                    .acting_for(Err(ServiceError::invalid(libra_front::USER, name, allowed)))
+                    .await
+            }
+            None => access,
+        };
         let caller = role.caller(&access);
         let caller = caller.map_err(|error| access.operator_status(error.into()))?;
         Ok(Self {

@@ -96,6 +96,7 @@ pub(super) fn statement(service: &Service, snapshot: &StatementSnapshot) -> Stat
         job_id: snapshot.job().to_string(),
         session_id: record.session_id.clone(),
         user: record.user.clone(),
+        proxy: record.proxy.clone(),
         pool: record.pool.clone(),
         state: StatementState::from(record.state()).into(),
         code: record.code.clone(),

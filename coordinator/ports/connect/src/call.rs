@@ -12,7 +12,9 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use libra_actors::spark::{ClientOptions, POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
 use libra_front::tls::Peer;
-use libra_front::{Access, Failure, Front, POOL, SESSION, claimed_user, parse_header, until_sent};
+use libra_front::{
+    Access, Failure, Front, POOL, SESSION, USER, claimed_user, named_user, parse_header, until_sent,
+};
 use libra_proto::registry::StatementAccess;
 
 use libra_proto::spark::{
@@ -122,6 +124,9 @@ impl Connect {
         };
         let path = parts.uri.path();
         let access = self.front.access(path, &peer, credentials).await;
+        let access = access
+            .acting_for(named_user(&parts.headers, &parts.uri))
+            .await;
         let response = Box::pin(self.try_handle(parts, body, &access));
         let response = access.run_while_valid(true, response).await;
         match response.unwrap_or_else(|error| Err(error.into())) {
@@ -152,9 +157,8 @@ impl Connect {
         if method == Method::ExecutePlan && ids.operation_id.is_none() {
             ids.operation_id = Some(uuid::Uuid::new_v4().to_string());
         }
-        let is_open = caller.identity().is_none();
-        let claimed = is_open.then(|| claimed_user(&ids.user_id));
-        let caller = caller.on_behalf_of(claimed)?;
+        let claimed = (!parts.headers.contains_key(USER)).then(|| claimed_user(&ids.user_id));
+        let caller = caller.with_unchecked_name(claimed);
         if method == Method::ReleaseSession {
             return Ok(one_message(
                 parked::release_session(&self.service, &caller, &ids).await?,

@@ -4,7 +4,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Front, POOL, SESSION, USER, claimed_user, name_and_password, parse_header,
+    Access, Front, POOL, SESSION, USER, claimed_user, name_and_password, named_user, parse_header,
     statement_tags, wants_reuse,
 };
 use libra_proto::registry::{SessionRecord, SessionState};
@@ -115,6 +115,9 @@ impl Flight {
         };
         let path = request.uri.path();
         let access = self.front.access(path, &peer, credentials).await;
+        let access = access
+            .acting_for(named_user(&request.headers, &request.uri))
+            .await;
         let caller = if METHODS_FOR_STATEMENTS.iter().any(|it| path.ends_with(it)) {
             access.caller_for_statement()
         } else {
@@ -132,15 +135,11 @@ impl Flight {
         caller: Caller,
     ) -> Result<Call, ServiceError> {
         let headers = &request.headers;
-        let claimed = match parse_header(headers, USER)? {
-            None if caller.identity().is_none() => {
-                let authorization = headers.get(header::AUTHORIZATION);
-                let named = authorization.and_then(|it| name_and_password(it.as_bytes()));
-                named.map(|(name, _)| claimed_user(&name))
-            }
-            claimed => claimed,
-        };
-        let caller = caller.on_behalf_of(claimed)?;
+        let login = headers
+            .get(header::AUTHORIZATION)
+            .filter(|_| !headers.contains_key(USER));
+        let claimed = login.and_then(|it| name_and_password(it.as_bytes()));
+        let caller = caller.with_unchecked_name(claimed.map(|(name, _)| claimed_user(&name)));
         let pool = parse_header::<PoolName>(headers, POOL)?;
         let agent = headers.get(header::USER_AGENT);
         let starts_with = |name: &[u8]| agent.is_some_and(|it| it.as_bytes().starts_with(name));

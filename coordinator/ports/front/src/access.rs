@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use futures::{Stream, stream};
-use libra_proto::types::{BatchId, JobId};
+use libra_proto::types::{BatchId, JobId, UserName};
 use libra_service::{Caller, ErrorCode, Holder, Identity, ServiceError};
 use tokio::time::Instant;
 use tonic::Status;
@@ -24,6 +24,7 @@ pub struct Access {
     inner: Arc<Inner>,
 }
 
+#[derive(Clone)]
 struct Inner {
     front: Front,
     /// Name of the requested operation, for example `GET /api/v1/statements` or `Admin/create_token`.
@@ -32,6 +33,8 @@ struct Inner {
     /// The sender of the request. `None` if authentication is off. An error if the credentials were rejected, or if the
     /// user has too many connections.
     sender: Result<Option<Identity>, ServiceError>,
+    /// The user whom the request names while authentication is off. An error if the name was refused.
+    named: Result<Option<UserName>, ServiceError>,
 }
 
 impl Access {
@@ -46,13 +49,37 @@ impl Access {
             operation,
             address,
             sender,
+            named: Ok(None),
         };
         Self {
             inner: Arc::new(inner),
         }
     }
 
-    /// The sender of the request. `None` if authentication is off, or the credentials were rejected.
+    /// The same request, for the user whom it names, such as with [`crate::named_user`]. If the name is not valid, or the
+    /// sender may not act for that user, there is no caller any more.
+    pub async fn acting_for(self, named: Result<Option<UserName>, ServiceError>) -> Self {
+        if matches!(named, Ok(None)) {
+            return self;
+        }
+        let Ok(caller) = self.caller_for_statement() else {
+            return self;
+        };
+        let mut inner = Arc::unwrap_or_clone(self.inner);
+        let caller = match named {
+            Ok(user) => inner.front.service.act_for(caller, user).await,
+            Err(error) => Err(error),
+        };
+        if let Ok(caller) = &caller {
+            inner.sender = Ok(caller.identity().cloned());
+        }
+        inner.named = caller.map(|it| Some(it.user().clone()));
+        Self {
+            inner: Arc::new(inner),
+        }
+    }
+
+    /// The user of the request. `None` if authentication is off, or the credentials were rejected.
     pub fn identity(&self) -> Option<&Identity> {
         self.inner.sender.as_ref().ok()?.as_ref()
     }
@@ -63,7 +90,13 @@ impl Access {
     /// When there is no valid credential.
     pub fn caller(&self) -> Result<Caller, ServiceError> {
         if self.has_expired() {
-            let message = "the credential has expired: it can only read and cancel the statements that it began";
+            let what = if self.identity().is_some_and(Identity::has_former_password) {
+                "the LDAP directory no longer accepts this password"
+            } else {
+                "the credential has expired"
+            };
+            let message =
+                format!("{what}: it can only read and cancel the statements that it began");
             return Err(ServiceError::new(ErrorCode::Unauthenticated, message));
         }
         self.caller_for_statement()
@@ -79,6 +112,7 @@ impl Access {
         let caller = self.inner.front.service.caller(Instant::now());
         Ok(caller
             .with_identity(sender)
+            .with_unchecked_name(self.inner.named.clone()?)
             .with_address(self.inner.address))
     }
 

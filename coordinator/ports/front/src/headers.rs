@@ -3,16 +3,36 @@
 
 use std::str::FromStr;
 
-use http::HeaderMap;
+use http::{HeaderMap, Uri};
 use libra_proto::types::{InvalidId, UserName};
-use libra_service::ServiceError;
+use libra_service::{Caller, ErrorCode, ServiceError};
 
 /// Selects the pool in which the client's statements run.
 pub const POOL: &str = "x-libra-pool";
 /// Selects another session, whose Spark application the client's session shares.
 pub const SESSION: &str = "x-libra-session";
-/// Names the user that an administrator acts for.
+/// Names the user for whom a proxy or an administrator acts.
 pub const USER: &str = "x-libra-user";
+/// The query parameter with the same meaning. As in Hive, its case does not matter.
+pub const DO_AS: &str = "doAs";
+
+/// The query parameter with which Hadoop's clients name their account.
+const HADOOP_USER: &str = "user.name";
+/// Headers with which gateways name a user to other servers.
+const FOREIGN_USER_HEADERS: [&str; 12] = [
+    "doas",
+    "impersonate-user",
+    "remote-user",
+    "x-actor-username",
+    "x-auth-request-user",
+    "x-forwarded-user",
+    "x-hive-delegation-token",
+    "x-presto-user",
+    "x-proxy-user",
+    "x-remote-user",
+    "x-trino-user",
+    "x-webauth-user",
+];
 
 /// Tags of the client's statements, separated by commas.
 const TAGS: &str = "x-libra-tags";
@@ -58,6 +78,114 @@ pub fn parse_header<T: FromStr<Err = InvalidId>>(
     let value = String::from_utf8_lossy(value.as_bytes());
     let parsed = value.parse().map(Some);
     parsed.map_err(|error: InvalidId| ServiceError::invalid(name, value, error.allowed))
+}
+
+fn query_of(uri: &Uri) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
+}
+
+/// The user whom a request names with `X-Libra-User` or `?doAs=`.
+///
+/// # Errors
+/// When a name is not allowed, or the request has different ones.
+pub fn named_user(headers: &HeaderMap, uri: &Uri) -> Result<Option<UserName>, ServiceError> {
+    let in_headers = headers.get_all(USER).into_iter();
+    let in_headers = in_headers.map(|it| ("X-Libra-User", String::from_utf8_lossy(it.as_bytes())));
+    let in_query = query_of(uri).filter(|(name, _)| name.eq_ignore_ascii_case(DO_AS));
+    let mut named = None;
+    for (field, value) in in_headers.chain(in_query.map(|(_, value)| (DO_AS, value))) {
+        let user = parse_user(field, &value)?;
+        if let Some(first) = named.replace(user.clone()).filter(|first| *first != user) {
+            let allowed = format!("`{first}`, whom the request names too");
+            return Err(ServiceError::invalid(field, value, allowed));
+        }
+    }
+    Ok(named)
+}
+
+/// Parses the name of a user in the field, header or setting `field`.
+///
+/// # Errors
+/// When the name is not allowed.
+pub fn parse_user(field: &str, name: &str) -> Result<UserName, ServiceError> {
+    name.parse()
+        .map_err(|error: InvalidId| ServiceError::invalid(field, name, error.allowed))
+}
+
+/// The user in a gateway's field `field`. With authentication the name must be valid as it is: an adapted name could be
+/// another user's, and an empty one would mean the gateway's own account.
+///
+/// # Errors
+/// When the name is not allowed.
+pub fn proxied_user(
+    caller: &Caller,
+    field: &str,
+    name: &str,
+) -> Result<Option<UserName>, ServiceError> {
+    match caller.identity() {
+        Some(_) => parse_user(field, name).map(Some),
+        None => Ok((!name.is_empty()).then(|| claimed_user(name))),
+    }
+}
+
+/// Refuses a query parameter that is neither in `known` nor about the user.
+///
+/// # Errors
+/// Names the first such parameter.
+pub fn check_query(uri: &Uri, known: &[&str]) -> Result<(), ServiceError> {
+    let is_known = |name: &str| {
+        known.contains(&name) || name == HADOOP_USER || name.eq_ignore_ascii_case(DO_AS)
+    };
+    let Some((name, _)) = query_of(uri).find(|(name, _)| !is_known(name)) else {
+        return Ok(());
+    };
+    let allowed = [known, &[DO_AS]].concat().join(", ");
+    let name: String = name.chars().take(120).collect();
+    let message = format!("Libra does not know the query parameter `{name}`; allowed: {allowed}");
+    Err(ServiceError::new(ErrorCode::InvalidRequest, message))
+}
+
+/// The names of users that a request has in places which Libra does not obey, each with its place.
+#[derive(Debug, Clone, Default)]
+pub struct ForeignUsers(Vec<(&'static str, String)>);
+
+impl ForeignUsers {
+    pub fn of(headers: &HeaderMap, uri: &Uri) -> Self {
+        let in_headers = FOREIGN_USER_HEADERS.into_iter().flat_map(|name| {
+            let values = headers.get_all(name).into_iter();
+            values.map(move |it| (name, String::from_utf8_lossy(it.as_bytes()).into_owned()))
+        });
+        let in_query = query_of(uri).filter(|(name, _)| name == HADOOP_USER);
+        Self(
+            in_headers
+                .chain(in_query.map(|(_, it)| (HADOOP_USER, it.into_owned())))
+                .collect(),
+        )
+    }
+
+    /// Checks that ignoring these names changes nothing: each is the caller's user, or the owner of the credential.
+    ///
+    /// # Errors
+    /// Names the place of another user. The value is left out, because it can be a token.
+    pub fn check(&self, caller: &Caller) -> Result<(), ServiceError> {
+        let Some(sender) = caller.sender() else {
+            return Ok(());
+        };
+        let is_own = |name: &str| {
+            [sender, caller.user()]
+                .iter()
+                .any(|it| it.as_str().eq_ignore_ascii_case(name))
+        };
+        let Some((place, _)) = self.0.iter().find(|(_, name)| !is_own(name)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "Libra does not take the user from `{place}`, so this would run as `{}`: name the user with ?doAs= or \
+             X-Libra-User",
+            caller.user()
+        );
+        Err(ServiceError::new(ErrorCode::Forbidden, message))
+    }
 }
 
 /// Makes a valid [`UserName`] from the name that a client has sent. Only used when authentication is off. Clients then

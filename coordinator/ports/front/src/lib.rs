@@ -12,11 +12,13 @@
 //! - `http_server`, `grpc_server`: the servers of the ports. They are not generic, so the compiler builds each of them
 //!   only once, here. `port_server`: starts and stops a server.
 //! - `headers`: Libra's request headers and user names. `bodies`: limits for bodies of gRPC calls.
+//! - `gateway_keys`: what Libra does with the settings of Kyuubi, HiveServer2, Spark's Thrift Server and Livy.
 //!
 //! **Invariant:** this crate depends on no port.
 
 mod access;
 mod bodies;
+pub mod gateway_keys;
 mod grpc_server;
 mod header_checks;
 mod headers;
@@ -33,7 +35,10 @@ use prometheus::{IntCounterVec, Opts, Registry};
 pub use access::Access;
 pub use bodies::{counted, until_sent};
 pub use grpc_server::serve_grpc;
-pub use headers::{POOL, SESSION, USER, claimed_user, parse_header, statement_tags, wants_reuse};
+pub use headers::{
+    DO_AS, ForeignUsers, POOL, SESSION, USER, check_query, claimed_user, named_user, parse_header,
+    parse_user, proxied_user, statement_tags, wants_reuse,
+};
 pub use http_server::{HttpServerOptions, serve_http};
 pub use libra_service::name_and_password;
 pub use port_server::PortServer;

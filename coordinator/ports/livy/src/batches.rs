@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_front::Front;
+use libra_front::gateway_keys::meaning;
 use libra_proto::types::BatchId;
 use libra_service::{BatchFilter, BatchSubmission, ErrorCode, ServiceError};
 use serde_json::{Value, json};
@@ -33,8 +34,11 @@ pub(crate) async fn create(
     Body(body): Body<NewBatch>,
 ) -> Result<Response, Refusal> {
     let service = front.service();
+    body.other.check(&[])?;
     let resources = body.resources;
-    let call = call.on_behalf_of(resources.proxy_user.as_deref())?;
+    let call = call
+        .for_proxy_user(service, resources.proxy_user.as_deref())
+        .await?;
     let Some(file) = body.file.filter(|file| !file.is_empty()) else {
         let message = "Rejected, Reason: requirement failed: File is required.";
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
@@ -44,7 +48,7 @@ pub(crate) async fn create(
         file,
         class_name: body.class_name,
         args: args.iter().map(ToString::to_string).collect(),
-        conf: resources.conf(),
+        conf: resources.conf(call.caller.user().as_str(), meaning)?,
         pool: Some(call.pool(service, resources.queue.as_deref())),
         py_files: resources.py_files.unwrap_or_default(),
         jars: resources.jars.unwrap_or_default(),

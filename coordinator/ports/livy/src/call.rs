@@ -8,19 +8,20 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt as _;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, HeaderValue, Method, Uri, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Front, POOL, USER, claimed_user, name_and_password, parse_header, statement_tags,
-    wants_reuse,
+    Access, ForeignUsers, Front, POOL, check_query, claimed_user, name_and_password, named_user,
+    parse_header, proxied_user, statement_tags, wants_reuse,
 };
-use libra_proto::types::{JobId, UserName};
+use libra_proto::types::{BatchId, JobId};
 use libra_service::{
-    Caller, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError, bearer_token,
+    Caller, Created, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError, bearer_token,
 };
 use tokio::time::{Instant, sleep};
 
 use crate::refusal::Refusal;
+use crate::sessions::prefix_of;
 
 /// How long a request waits for a leader of the cluster. An election takes less than a second, and Airflow fails its task
 /// at the first 503.
@@ -38,6 +39,7 @@ pub(crate) struct Call {
     pub(crate) tags: Vec<String>,
     /// The header `x-libra-reuse`.
     pub(crate) reuse: Option<bool>,
+    foreign_users: ForeignUsers,
 }
 
 impl<S: Sync> FromRequestParts<S> for Call {
@@ -50,43 +52,47 @@ impl<S: Sync> FromRequestParts<S> for Call {
 }
 
 impl Call {
-    fn new(headers: &HeaderMap, caller: Caller) -> Result<Self, ServiceError> {
-        let named = match parse_header(headers, USER)? {
-            None if caller.identity().is_none() => {
-                let authorization = headers.get(header::AUTHORIZATION);
-                let named = authorization.and_then(|it| name_and_password(it.as_bytes()));
-                named.map(|(name, _)| claimed_user(&name))
-            }
-            named => named,
-        };
+    fn new(headers: &HeaderMap, uri: &Uri, caller: Caller) -> Result<Self, ServiceError> {
+        check_query(uri, &["from", "size", "order"])?;
+        let is_named = named_user(headers, uri)?.is_some();
+        let login = headers.get(header::AUTHORIZATION).filter(|_| !is_named);
+        let claimed = login.and_then(|it| name_and_password(it.as_bytes()));
         Ok(Self {
-            caller: caller.on_behalf_of(named)?,
+            caller: caller.with_unchecked_name(claimed.map(|(name, _)| claimed_user(&name))),
             pool: parse_header(headers, POOL)?,
             tags: statement_tags(headers),
             reuse: wants_reuse(headers)?,
+            foreign_users: ForeignUsers::of(headers, uri),
         })
     }
 
-    /// Returns this call on behalf of the body's `proxyUser`, if the caller may act for that user.
+    /// Returns this call for the body's `proxyUser`.
     ///
     /// # Errors
-    /// When the user is somebody else, and the caller is not an administrator.
-    pub(crate) fn on_behalf_of(self, proxy_user: Option<&str>) -> Result<Self, ServiceError> {
-        let user = proxy_user.filter(|name| !name.is_empty()).map(claimed_user);
-        self.for_user(user)
-    }
-
-    /// Returns this call on behalf of the owner of a session or batch.
-    ///
-    /// # Errors
-    /// When the owner is somebody else, and the caller is not an administrator.
-    pub(crate) fn for_owner(self, owner: &str) -> Result<Self, ServiceError> {
-        self.for_user(owner.parse().ok())
-    }
-
-    fn for_user(self, user: Option<UserName>) -> Result<Self, ServiceError> {
-        let caller = self.caller.on_behalf_of(user)?;
+    /// When the caller may not act for that user, or the request names another user too.
+    pub(crate) async fn for_proxy_user(
+        self,
+        service: &Service,
+        name: Option<&str>,
+    ) -> Result<Self, ServiceError> {
+        let user = name
+            .map(|it| proxied_user(&self.caller, "proxyUser", it))
+            .transpose()?;
+        let caller = service.act_for(self.caller, user.flatten()).await?;
+        self.foreign_users.check(&caller)?;
         Ok(Self { caller, ..self })
+    }
+
+    /// Returns this call for the owner of a session.
+    ///
+    /// # Errors
+    /// When the caller may not act for the owner, or the request names another user too.
+    pub(crate) async fn for_owner(
+        self,
+        service: &Service,
+        owner: &str,
+    ) -> Result<Self, ServiceError> {
+        self.for_proxy_user(service, Some(owner)).await
     }
 
     /// The pool for a new session or batch: the pool in the header, or the pool that `queue` names. Other clusters have
@@ -112,7 +118,7 @@ pub(crate) async fn around(State(front): State<Front>, request: Request, next: N
             front.no_access(operation, peer.and_then(|peer| peer.address), error)
         }
     };
-    let response = handle(&access, request, next).await;
+    let response = handle(front.service(), &access, request, next).await;
     let response = response.unwrap_or_else(|error| Refusal::from(error).into_response());
     let has_reason = response.extensions().get::<Refusal>().is_some();
     let response = if response.status().is_client_error() && !has_reason {
@@ -161,6 +167,9 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
             resource: None,
         };
         let access = front.access(operation.as_str(), &peer, credentials).await;
+        let access = access
+            .acting_for(named_user(&request.headers, &request.uri))
+            .await;
         let has_leader = access
             .caller_for_statement()
             .map_or_else(|error| error.code != ErrorCode::NoLeader, |_| true);
@@ -171,16 +180,31 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
     }
 }
 
-async fn handle(access: &Access, request: Request, next: Next) -> Result<Response, ServiceError> {
-    let statement = statement_of(&request);
+async fn handle(
+    service: &Service,
+    access: &Access,
+    request: Request,
+    next: Next,
+) -> Result<Response, ServiceError> {
+    let statement = number_in_path(&request, "{statement}").map(JobId);
     let caller = match statement {
         Some(_) => access.caller_for_statement()?,
         None => access.caller()?,
     };
     let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
-    let _held = access.holder().hold(Limit::Requests, 1)?;
+    let batch = number_in_path(&request, "{batch}").map(|it| Created::Batch(BatchId(it)));
+    let session = number_in_path(&request, "{session}").and_then(prefix_of);
+    let caller = match batch.or(session.map(Created::LivySession)) {
+        Some(created) => service.act_for_owner(caller, created).await?,
+        None => caller,
+    };
+    let _held = service.holder(caller.identity()).hold(Limit::Requests, 1)?;
     let mut request = request;
-    let call = Call::new(request.headers(), caller)?;
+    let call = Call::new(request.headers(), request.uri(), caller)?;
+    // The user of a POST is known only when its body or its session is.
+    if request.method() != Method::POST || statement.is_some() {
+        call.foreign_users.check(&call.caller)?;
+    }
     request.extensions_mut().insert(call);
     let has_grace = access.has_expired() || statement.is_none_or(|job| access.has_submitted(job));
     let response = AssertUnwindSafe(next.run(request)).catch_unwind();
@@ -190,10 +214,9 @@ async fn handle(access: &Access, request: Request, next: Next) -> Result<Respons
     }
 }
 
-/// The statement in the path, if there is one.
-fn statement_of(request: &Request) -> Option<JobId> {
+/// The number that the path has in place of `parameter`, if it has one.
+fn number_in_path(request: &Request, parameter: &str) -> Option<u64> {
     let route = request.extensions().get::<MatchedPath>()?.as_str();
-    let position = route.split('/').position(|part| part == "{statement}")?;
-    let number = request.uri().path().split('/').nth(position)?;
-    number.parse().ok().map(JobId)
+    let position = route.split('/').position(|part| part == parameter)?;
+    request.uri().path().split('/').nth(position)?.parse().ok()
 }

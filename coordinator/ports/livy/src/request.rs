@@ -1,12 +1,14 @@
-//! The bodies, paths and queries of requests. Unknown fields are ignored.
+//! The bodies, paths and queries of requests. Unknown fields are refused, as in Livy.
 //!
 //! PURE: no I/O and no clock.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use libra_front::gateway_keys::{Meaning, check_same_user, plain_key};
+use libra_service::{ErrorCode, ServiceError};
 use serde::Deserialize;
-use serde_json::Number;
+use serde_json::{Number, Value};
 
 /// A text, a number or a boolean. Airflow sends what its user wrote, for example `"executorCores": "2"` beside
 /// `"driverCores": 1`.
@@ -102,13 +104,27 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// The Spark settings that the request asks for. Settings of the Livy server itself are left out.
-    pub(crate) fn conf(&self) -> BTreeMap<String, String> {
-        let given = self.conf.iter().flatten();
-        let given =
-            given.filter(|(key, _)| !key.starts_with("livy.") && !key.starts_with("spark.livy."));
-        let given =
-            given.filter_map(|(key, value)| Some((key.clone(), value.as_ref()?.to_string())));
+    /// The Spark settings that the request asks for. `meaning` judges each one. `user` is the user of the session or batch.
+    ///
+    /// # Errors
+    /// When a setting is refused.
+    pub(crate) fn conf(
+        &self,
+        user: &str,
+        meaning: fn(&str, &str) -> Result<Meaning, ServiceError>,
+    ) -> Result<BTreeMap<String, String>, ServiceError> {
+        let mut conf = BTreeMap::new();
+        for (key, value) in self.conf.iter().flatten() {
+            let Some(value) = value.as_ref().map(ToString::to_string) else {
+                continue;
+            };
+            match meaning(key, &value)? {
+                // A program may have a use for the keys of other servers.
+                Meaning::Ignored if plain_key(key).starts_with("livy.") => {}
+                Meaning::User => check_same_user(key, &value, user)?,
+                _ => drop(conf.insert(key.clone(), value)),
+            }
+        }
         let fields = [
             ("spark.driver.memory", &self.driver_memory),
             ("spark.driver.cores", &self.driver_cores),
@@ -120,7 +136,29 @@ impl Resources {
             let value = value.as_ref()?.to_string();
             Some((key.to_owned(), value))
         });
-        given.chain(fields).collect()
+        conf.extend(fields);
+        Ok(conf)
+    }
+}
+
+/// The fields of a body that Libra does not read.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct OtherFields(BTreeMap<String, Value>);
+
+impl OtherFields {
+    /// Refuses a field that has a value, and is not in `harmless`. It may be a misspelled `proxyUser`.
+    pub(crate) fn check(&self, harmless: &[&str]) -> Result<(), ServiceError> {
+        let mut fields = self.0.iter();
+        let Some((name, _)) =
+            fields.find(|(name, value)| !value.is_null() && !harmless.contains(&name.as_str()))
+        else {
+            return Ok(());
+        };
+        let name: String = name.chars().take(120).collect();
+        let message =
+            format!("the body has the field `{name}`, which Livy's API does not have here");
+        Err(ServiceError::new(ErrorCode::InvalidRequest, message))
     }
 }
 
@@ -133,6 +171,8 @@ pub(crate) struct NewBatch {
     pub(crate) args: Option<Vec<Scalar>>,
     #[serde(flatten)]
     pub(crate) resources: Resources,
+    #[serde(flatten)]
+    pub(crate) other: OtherFields,
 }
 
 /// The body of `POST /sessions`.
@@ -141,6 +181,8 @@ pub(crate) struct NewSession {
     pub(crate) kind: Option<String>,
     #[serde(flatten)]
     pub(crate) resources: Resources,
+    #[serde(flatten)]
+    pub(crate) other: OtherFields,
 }
 
 /// The body of `POST /sessions/{session}/statements`.
@@ -148,6 +190,8 @@ pub(crate) struct NewSession {
 pub(crate) struct NewStatement {
     pub(crate) code: String,
     pub(crate) kind: Option<String>,
+    #[serde(flatten)]
+    pub(crate) other: OtherFields,
 }
 
 #[cfg(test)]
@@ -158,12 +202,22 @@ mod tests {
     fn numbers_and_texts_are_the_same() {
         let body = r#"{
             "kind": "sql", "name": null, "driverCores": 1, "executorCores": "2", "numExecutors": 3,
-            "conf": {"spark.a": 1, "spark.b": true, "spark.c": "x", "spark.d": null, "livy.rsc.x": "1"},
+            "conf": {"spark.a": 1, "spark.b": true, "spark.c": "x", "spark.d": null, "livy.rsc.rpc.threads": "1"},
             "heartbeatTimeoutInSecond": 60, "unknown": {}
         }"#;
         let session: NewSession = serde_json::from_str(body).unwrap();
         assert_eq!(session.kind.as_deref(), Some("sql"));
-        let conf = session.resources.conf();
+        assert!(
+            session
+                .other
+                .check(&["heartbeatTimeoutInSecond", "unknown"])
+                .is_ok()
+        );
+        assert!(session.other.check(&["heartbeatTimeoutInSecond"]).is_err());
+        let conf = session
+            .resources
+            .conf("ann", libra_front::gateway_keys::meaning)
+            .unwrap();
         let conf: Vec<_> = conf.iter().map(|(k, v)| format!("{k}={v}")).collect();
         assert_eq!(
             conf,

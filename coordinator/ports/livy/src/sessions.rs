@@ -8,6 +8,7 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_front::Front;
+use libra_front::gateway_keys::meaning_at_open;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::{LivySession, SessionRecord};
 use libra_proto::secrets;
@@ -34,6 +35,11 @@ const MAX_NAME_BYTES: usize = 256;
 
 fn uuid_of(number: u64) -> String {
     Uuid::from_u64_pair(UUID_PREFIX, number).to_string()
+}
+
+/// The beginning of the registry's id of the session with this number.
+pub(crate) fn prefix_of(number: u64) -> Option<SessionId> {
+    uuid_of(number).parse().ok()
 }
 
 fn new_number() -> u64 {
@@ -106,7 +112,7 @@ async fn with_number(
 ) -> Result<SessionSnapshot, ServiceError> {
     let unknown = || unknown(&IdOrName::Id(number));
     // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
-    let before: SessionId = uuid_of(number).parse().map_err(|_| unknown())?;
+    let before = prefix_of(number).ok_or_else(unknown)?;
     let all = SessionFilter::default();
     let page = service.sessions(&call.caller, &all, Some(&before), 1);
     let found = page.await?.sessions.into_iter().next();
@@ -129,14 +135,23 @@ pub(crate) async fn create(
 ) -> Result<Response, Refusal> {
     let service = front.service();
     check(&body)?;
-    let creator = call.caller.user().to_string();
-    let call = call.on_behalf_of(body.resources.proxy_user.as_deref())?;
+    let creator = call
+        .caller
+        .sender()
+        .unwrap_or(call.caller.user())
+        .to_string();
+    let call = call
+        .for_proxy_user(service, body.resources.proxy_user.as_deref())
+        .await?;
+    let conf = body
+        .resources
+        .conf(call.caller.user().as_str(), meaning_at_open)?;
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
     let pool = call.pool(service, body.resources.queue.as_deref());
     service.check_pool(&call.caller, &pool)?;
-    let (conf, notes) = without_ignored(service, &call.caller, &pool, body.resources.conf());
+    let (conf, notes) = without_ignored(service, &call.caller, &pool, conf);
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool,
@@ -167,6 +182,9 @@ pub(crate) async fn create(
 }
 
 fn check(body: &NewSession) -> Result<(), ServiceError> {
+    // These only say how long an unused session lives.
+    body.other
+        .check(&["heartbeatTimeoutInSecond", "ttl", "idleTimeout"])?;
     let kind = body.kind.as_deref().unwrap_or("sql");
     if !["sql", "shared"].contains(&kind) {
         let message = format!(
@@ -271,7 +289,15 @@ pub(crate) async fn close(
     let session = find(front.service(), &call, &named).await?;
     let id = session.record.session_id.parse();
     let id = id.map_err(|_| unknown(&named))?;
-    let call = call.for_owner(&session.record.user)?;
+    // An administrator can also close the session of a user for whom nobody may act any more.
+    let call = match call
+        .clone()
+        .for_owner(front.service(), &session.record.user)
+        .await
+    {
+        Err(_) if call.caller.may_administer().is_ok() => call,
+        for_owner => for_owner?,
+    };
     front
         .service()
         .close_client_session(&call.caller, &id)

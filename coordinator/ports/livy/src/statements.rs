@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Statement, SubmitRequest};
 use libra_front::Front;
+use libra_front::gateway_keys::{Meaning, check_same_user, meaning, setting_of};
 use libra_proto::registry::{StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{
@@ -40,13 +41,19 @@ pub(crate) async fn run(
     Body(body): Body<NewStatement>,
 ) -> Result<Response, Refusal> {
     let service = front.service();
+    body.other.check(&[])?;
     if let Some(kind) = body.kind.filter(|kind| kind != "sql") {
         let message = format!("sessions run SQL only, but the statement has the kind `{kind}`");
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
     }
     let session = sessions::find(service, &call, &named).await?;
     let record = &session.record;
-    let call = call.for_owner(&record.user)?;
+    let call = call.for_owner(service, &record.user).await?;
+    if let Some((key, value)) = setting_of(&body.code)
+        && meaning(key, value)? == Meaning::User
+    {
+        check_same_user(key, value, &record.user)?;
+    }
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
     // After a change of team, the session goes on in the new default pool.
     let of_session = of_session.filter(|pool| service.may_use_pool(&call.caller, pool));

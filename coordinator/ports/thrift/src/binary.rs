@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::{Bytes, BytesMut};
+use libra_front::parse_user;
 use libra_front::tls::Connection;
 use libra_service::{ErrorCode, Held, Holder, Limit, ServiceError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -67,8 +68,8 @@ struct Transport {
 pub(crate) async fn serve(thrift: Thrift, connection: Connection, first: u8) {
     let sender = Sender {
         peer: connection.connect_info(),
-        authorization: None,
         sessions: Some(Arc::default()),
+        ..Sender::default()
     };
     let mut transport = Transport {
         thrift,
@@ -88,8 +89,11 @@ impl Transport {
     async fn run(&mut self) -> Result<(), End> {
         if self.has_sasl {
             let (login, _) = self.read(|input| read_login(input).map(drop)).await?;
-            self.log_in(read_login(&mut &login[..]).unwrap_or_default())
-                .await?;
+            let (acts_for, login) = read_login(&mut &login[..]).unwrap_or_default();
+            if !["", login.0].contains(&acts_for) {
+                self.sender.named = Some(parse_user("authzid", acts_for));
+            }
+            self.log_in(login).await?;
             self.write(&[COMPLETE, 0, 0, 0, 0]).await?;
         }
         loop {

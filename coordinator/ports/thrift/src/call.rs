@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_front::tls::Peer;
-use libra_front::{Access, Front, claimed_user, name_and_password};
+use libra_front::{Access, ForeignUsers, Front, claimed_user, name_and_password};
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
-use libra_service::{Caller, Credentials, ErrorCode, Service, ServiceError};
+use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, Service, ServiceError};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -37,6 +37,10 @@ pub(crate) struct Sender {
     pub(crate) peer: Peer,
     /// As in the header of HTTP.
     pub(crate) authorization: Option<Vec<u8>>,
+    /// The user for whom the sender wants to act, as the transport says it. An error fails each call and not the login,
+    /// because JDBC does not show the text of an HTTP error.
+    pub(crate) named: Option<Result<UserName, ServiceError>>,
+    pub(crate) foreign_users: ForeignUsers,
     /// The handles of the sessions that a binary connection has used. `None` for HTTP.
     pub(crate) sessions: Option<Arc<Mutex<BTreeMap<Uuid, Caller>>>>,
 }
@@ -94,6 +98,8 @@ impl Thrift {
                     credentials.clone(),
                 )
                 .await;
+            let named = sender.named.clone().filter(|_| method != LOGIN);
+            let access = access.acting_for(named.transpose()).await;
             if !access.caller_for_statement().is_err_and(|it| {
                 it.code == ErrorCode::NoLeader
                     || it.code == ErrorCode::NoIdentityProvider && !is_new_client
@@ -123,6 +129,22 @@ pub(crate) struct Call<'a> {
     pub(crate) caller: Caller,
     pub(crate) sequence: i32,
     pub(crate) request: &'a Value<'a>,
+    /// The call's part of the node's limit of requests.
+    pub(crate) held: Mutex<Held>,
+}
+
+impl Call<'_> {
+    /// Goes on as `caller`, who acts for the user of a session.
+    pub(crate) fn continue_as(&self, caller: &Caller) -> Result<(), ServiceError> {
+        self.sender.foreign_users.check(caller)?;
+        if caller.user() != self.caller.user() {
+            *self.held.lock() = self
+                .service
+                .holder(caller.identity())
+                .hold(Limit::Requests, 1)?;
+        }
+        Ok(())
+    }
 }
 
 /// Why a call has failed.

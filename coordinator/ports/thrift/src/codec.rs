@@ -99,11 +99,10 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The entries of a map of texts.
-    pub fn entries(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.items()
-            .chunks_exact(2)
-            .filter_map(|it| it[0].text().zip(it[1].text()))
+    /// The entries of a map of texts. `None` if a key or a value is no text in UTF-8.
+    pub fn entries(&self) -> Option<Vec<(&'a str, &'a str)>> {
+        let entries = self.items().chunks_exact(2);
+        entries.map(|it| it[0].text().zip(it[1].text())).collect()
     }
 }
 
@@ -149,11 +148,12 @@ pub fn read_frame<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ParseError> {
     input.split_off(..length).ok_or(ParseError::Incomplete)
 }
 
-/// Parses the two messages of a login with SASL PLAIN (RFC 4616). Returns the name and the password.
+/// Parses the two messages of a login with SASL PLAIN (RFC 4616). Returns the user for whom the client wants to act
+/// (mostly empty), its own name, and its password.
 ///
 /// # Errors
 /// When the messages are incomplete or not valid.
-pub fn read_login<'a>(input: &mut &'a [u8]) -> Result<(&'a str, &'a str), ParseError> {
+pub fn read_login<'a>(input: &mut &'a [u8]) -> Result<(&'a str, (&'a str, &'a str)), ParseError> {
     // Each message begins with a status, on which clients disagree.
     input.try_get_u8()?;
     if read_frame(input)? != b"PLAIN" {
@@ -163,7 +163,10 @@ pub fn read_login<'a>(input: &mut &'a [u8]) -> Result<(&'a str, &'a str), ParseE
     }
     input.try_get_u8()?;
     let text = str::from_utf8(read_frame(input)?).ok();
-    let login = text.and_then(|it| it.split_once('\0')?.1.split_once('\0'));
+    let login = text.and_then(|it| {
+        let (acts_for, login) = it.split_once('\0')?;
+        Some((acts_for, login.split_once('\0')?))
+    });
     login.ok_or(ParseError::Invalid("it has no name and password"))
 }
 

@@ -136,8 +136,10 @@ async fn try_fetch(
     if is_at_end && reader.is_stored {
         *kept = None;
     }
-    let is_current =
-        next == last || is_at_end || service.move_cursor(&caller(), &statement, next).await?;
+    // The first of them is recorded, because `FETCH_PRIOR` counts from the start of the last page.
+    let is_current = next == last
+        || is_at_end && last.start == last.end
+        || service.move_cursor(&caller(), &statement, next).await?;
     Ok(is_current.then(|| response(&rows, page.has_more)))
 }
 

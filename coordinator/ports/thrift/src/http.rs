@@ -8,6 +8,7 @@ use axum::routing::post;
 use bytes::BytesMut;
 use futures::StreamExt as _;
 use libra_front::tls::Peer;
+use libra_front::{ForeignUsers, check_query, named_user};
 use libra_service::{ErrorCode, Limit, ServiceError};
 
 use crate::call::{Sender, Thrift, invalid_request, too_large};
@@ -55,6 +56,10 @@ async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, S
             .headers()
             .get(header::AUTHORIZATION)
             .map(|it| it.as_bytes().to_vec()),
+        named: check_query(request.uri(), &[])
+            .and_then(|()| named_user(request.headers(), request.uri()))
+            .transpose(),
+        foreign_users: ForeignUsers::of(request.headers(), request.uri()),
         sessions: None,
     };
     let access = thrift.log_in(&sender).await?;

@@ -6,6 +6,7 @@
 //! - `codec`: Thrift's binary protocol. `binary`, `http`: the transports. The first bytes of a connection select one.
 //! - `call`: the sender of a call, and its errors. `methods`: the table of methods.
 //! - `sessions`, `operations`, `fetch`: the methods. `pages`: reads rows. `columns`: writes them.
+//! - `settings`: the settings that Libra obeys itself, and those that it refuses.
 //!
 //! **Invariant:** sessions, statements and cursors are in the registry, so any node can answer the next call. Only a
 //! result that is too large to be stored must be read through one node.
@@ -20,6 +21,7 @@ mod methods;
 mod operations;
 mod pages;
 mod sessions;
+mod settings;
 
 use std::time::Duration;
 

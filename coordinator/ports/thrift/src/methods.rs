@@ -21,6 +21,7 @@ type Method = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Fields, Failure>>
 fn method_for_statement(name: &str) -> Option<Method> {
     Some(match name {
         "GetOperationStatus" => |call| operations::status(call).boxed(),
+        "GetQueryId" => |call| operations::query_id(call).boxed(),
         "CancelOperation" | "CloseOperation" => |call| operations::close(call).boxed(),
         "GetResultSetMetadata" => |call| fetch::schema(call).boxed(),
         "FetchResults" => |call| fetch::results(call).boxed(),
@@ -87,7 +88,6 @@ async fn answer_parsed(
             Some(_) => access.caller_for_statement()?,
             None => access.caller()?,
         };
-        let _held = access.holder().hold(Limit::Requests, 1)?;
         let call = Call {
             thrift,
             service: thrift.front.service(),
@@ -95,6 +95,7 @@ async fn answer_parsed(
             caller: caller.with_leader_deadline(Instant::now() + LEADER_WAIT),
             sequence: message.sequence,
             request: message.body.field(1),
+            held: access.holder().hold(Limit::Requests, 1)?.into(),
         };
         access.run_while_valid(true, method(&call)).await?
     };
@@ -114,6 +115,12 @@ async fn answer_parsed(
 /// Encodes the answer to a call.
 pub(crate) fn reply(message: &Message<'_>, outcome: Result<Fields, Failure>) -> Vec<u8> {
     let response = match outcome {
+        // This is the only response without a status.
+        Ok(response) if message.method == "GetQueryId" => response,
+        Err(failure) if message.method == "GetQueryId" => {
+            let exception = Fields::new().bytes(1, failure.describe().1);
+            return exception.into_message(EXCEPTION, message.method, message.sequence);
+        }
         Ok(response) => response.nested(1, &Fields::new().int(1, SUCCESS)),
         Err(failure) => {
             // Clients refuse an answer without its required fields, and would hide the error.

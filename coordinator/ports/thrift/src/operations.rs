@@ -14,6 +14,7 @@ use uuid::Uuid;
 use crate::call::{Call, Failure, invalid_request};
 use crate::codec::{Fields, Value};
 use crate::sessions::{Session, until_succeeded};
+use crate::settings;
 
 /// How long a poll waits. JDBC polls without a pause, and cannot cancel meanwhile.
 const JDBC_POLL: Duration = Duration::from_secs(1);
@@ -25,7 +26,6 @@ const RUNNING: i32 = 1;
 const FINISHED: i32 = 2;
 const CANCELED: i32 = 3;
 const ERROR: i32 = 5;
-const PENDING: i32 = 7;
 const TIMED_OUT: i32 = 8;
 
 /// A response with the handle of a statement. It names the session too, because a restore can give the number of a
@@ -68,7 +68,12 @@ pub(crate) async fn find(call: &Call<'_>) -> Result<(Session, StatementSnapshot)
 }
 
 pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
-    let (session, overlay) = (Session::of(call).await?, call.request.field(3));
+    let session = Session::of(call).await?;
+    let mut overlay = settings::entries(call.request.field(3))?;
+    let command = overlay
+        .iter()
+        .find_map(|(key, value)| command_of_kyuubi(key, value));
+    overlay.retain(|(key, value)| command_of_kyuubi(key, value).is_none());
     let text = call
         .request
         .field(2)
@@ -81,9 +86,9 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
             .number()
             .filter(|it| *it > 0)
             .map(|it| it as f64),
-        ..SubmitRequest::sql(command_of_kyuubi(overlay).unwrap_or_else(|| text.to_owned()))
+        ..SubmitRequest::sql(command.unwrap_or_else(|| text.to_owned()))
     };
-    let statement = session.submit(call, request, overlay).await?;
+    let statement = session.submit(call, request, &overlay).await?;
     if call
         .request
         .field(4)
@@ -96,12 +101,20 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
 }
 
 /// Kyuubi's JDBC driver sends these commands as settings.
-fn command_of_kyuubi(overlay: &Value<'_>) -> Option<String> {
-    overlay.entries().find_map(|(key, value)| match key {
-        "kyuubi.operation.get.current.catalog" => Some("SELECT current_catalog()".to_owned()),
-        "kyuubi.operation.set.current.catalog" => Some(format!("SET CATALOG {}", quoted(value))),
-        _ => None,
+fn command_of_kyuubi(key: &str, value: &str) -> Option<String> {
+    Some(match key.strip_prefix("kyuubi.operation.")? {
+        "get.current.catalog" => "SELECT current_catalog()".to_owned(),
+        "set.current.catalog" => format!("SET CATALOG {}", quoted(value)),
+        "get.current.database" => "SELECT current_database()".to_owned(),
+        "set.current.database" => format!("USE {}", quoted(value)),
+        _ => return None,
     })
+}
+
+/// The id under which the history has the statement.
+pub(crate) async fn query_id(call: &Call<'_>) -> Result<Fields, Failure> {
+    let (_, statement) = find(call).await?;
+    Ok(Fields::new().bytes(1, statement.job().to_string()))
 }
 
 /// Answers a metadata call with a statement for Libra's plug-in: see `listing` in `proto/plugin`. Clients read its rows without a poll.
@@ -120,7 +133,7 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         description: Some(format!("Thrift: a client lists {what}")),
         ..SubmitRequest::sql(format!("SHOW JDBC METADATA {listing}"))
     };
-    let job = session.submit(call, request, &Value::Absent).await?.job();
+    let job = session.submit(call, request, &[]).await?.job();
     match until_succeeded(call.service, job).await {
         Ok(_) => Ok(with_handle(&session, job, kind)),
         Err(Failure::Statement(record))
@@ -158,7 +171,7 @@ pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
         StatementState::Failed if has_timed_out && record.timeout_ms != 0 => TIMED_OUT,
         StatementState::Failed => ERROR,
         _ if statement.is_readable() => FINISHED,
-        StatementState::Queued => PENDING,
+        // Also while it is queued: the usual loop of PyHive ends at `PENDING`, and closing the cursor then cancels it.
         _ => RUNNING,
     };
     let response = Fields::new()

@@ -1,11 +1,11 @@
-//! Sessions: their handles, settings and end. A handle is a random UUID, and only the session's user or an administrator can use it.
+//! Sessions: their handles, settings and end. A handle is a random UUID, and only the session's user, or who may act
+//! for that user, can use it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use libra_api::SubmitRequest;
-use libra_front::claimed_user;
+use libra_front::proxied_user;
 use libra_proto::registry::{SessionRecord, StatementSource, ThriftSession};
 use libra_proto::sql::{KEYWORDS, quoted};
 use libra_proto::types::{JobId, SessionId};
@@ -16,8 +16,9 @@ use libra_service::{
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::call::{Call, Failure, LEADER_WAIT, Sender, invalid_request};
+use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, Sender, invalid_request};
 use crate::codec::{Fields, Value, frame, kind};
+use crate::settings::{self, FETCH_SIZE, Opening};
 
 /// V6 and V10 on the wire. V6 is the first version with rows in columns.
 const OLDEST_VERSION: i32 = 5;
@@ -26,12 +27,6 @@ const NEWEST_VERSION: i32 = 9;
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// Longer than any statement.
 const FOR_EVER: Duration = Duration::from_hours(365 * 24);
-
-/// The settings that name the pool: Libra's own, and that of Spark's Thrift Server.
-const POOL_KEYS: [&str; 2] = ["libra.pool", "spark.sql.thriftserver.scheduler.pool"];
-const FETCH_SIZE: &str = "hive.server2.thrift.resultset.default.fetch.size";
-/// Settings with these prefixes are not meant for Spark.
-const SERVER_PREFIXES: [&str; 3] = ["use:", "hive.server2.", "kyuubi."];
 
 /// The session of a call.
 pub(crate) struct Session {
@@ -45,7 +40,18 @@ pub(crate) struct Session {
 
 impl Session {
     async fn find(service: &Service, caller: &Caller, handle: Uuid) -> Result<Self, ServiceError> {
-        let record = service.thrift_session(caller, handle).await?;
+        let until = Instant::now() + LEADER_WAIT;
+        let (record, caller) = loop {
+            match service.thrift_session(caller, handle).await {
+                // A client takes a failed poll for a failed statement, so this waits for the LDAP directory.
+                Err(error)
+                    if error.code == ErrorCode::NoIdentityProvider && Instant::now() < until =>
+                {
+                    sleep(RETRY_EVERY).await;
+                }
+                found => break found?,
+            }
+        };
         Ok(Self {
             handle,
             id: record.session_id.parse().map_err(ServiceError::internal)?,
@@ -54,7 +60,7 @@ impl Session {
                 .as_ref()
                 .and_then(|it| it.thrift.clone())
                 .unwrap_or_default(),
-            caller: caller.clone().on_behalf_of(record.user.parse().ok())?,
+            caller,
             record,
         })
     }
@@ -62,6 +68,7 @@ impl Session {
     /// The live session of a call. The handle of a session and that of an operation both have its UUID as their secret.
     pub(crate) async fn of(call: &Call<'_>) -> Result<Self, ServiceError> {
         let session = Self::find(call.service, &call.caller, handle_of(call)?).await?;
+        call.continue_as(&session.caller)?;
         if !session.record.state().is_live() {
             let message = format!("session `{}` has ended: connect again", session.id);
             return Err(ServiceError::new(ErrorCode::SessionClosed, message));
@@ -90,39 +97,22 @@ impl Session {
         &self,
         call: &Call<'_>,
         mut request: SubmitRequest,
-        overlay: &Value<'_>,
+        overlay: &[(&str, &str)],
     ) -> Result<StatementSnapshot, ServiceError> {
         if call.sender.sessions.is_none() {
             // The SET before may have gone through another node.
             call.service.catch_up(&self.caller).await?;
         }
-        // After a SET with a wrong pool or tag, the next SET must still run.
-        let first_word = request.code.split_whitespace().next().unwrap_or_default();
-        let is_setting = libra_proto::sql::is_one_of(first_word, &["SET", "RESET"]);
-        let state = call.service.session_state(&self.id).filter(|_| !is_setting);
-        let setting = |keys: &[&str]| {
-            let given = overlay
-                .entries()
-                .find(|it| keys.contains(&it.0))
-                .map(|it| it.1.to_owned());
-            let mut changes = state.iter().flat_map(|it| &it.objects);
-            let changed = changes.rfind(|it| it.kind == "setting" && keys.contains(&&*it.name));
-            let first = || {
-                keys.iter()
-                    .find_map(|key| self.record.conf.get(*key).cloned())
-            };
-            given
-                .or_else(|| serde_json::from_str(&changed?.value).ok())
-                .or_else(first)
-        };
-        request.pool = setting(&POOL_KEYS);
-        let tags = setting(&["libra.tags"]).unwrap_or_default();
-        request.tags = tags
-            .split(',')
-            .map(str::trim)
-            .filter(|it| !it.is_empty())
-            .map(str::to_owned)
-            .collect();
+        let (state, has_pool) = (call.service.session_state(&self.id), |name: &str| {
+            call.service.has_pool(name)
+        });
+        settings::apply(
+            &mut request,
+            &self.record,
+            state.as_deref(),
+            overlay,
+            has_pool,
+        )?;
         let (idempotency_key, body_hash) = match self.call_number(call) {
             0 => Default::default(),
             number => {
@@ -204,34 +194,26 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         )
         .into());
     }
-    let bare = |key: &str| {
-        let prefixes = ["set:hiveconf:", "set:hivevar:", "set:"];
-        prefixes
-            .iter()
-            .find_map(|it| key.strip_prefix(it))
-            .unwrap_or(key)
-            .to_owned()
-    };
-    let given: BTreeMap<_, _> = call
-        .request
-        .field(4)
-        .entries()
-        .map(|(key, value)| (bare(key), value.to_owned()))
-        .collect();
+    let opening = Opening::of(call.request.field(4))?;
     let claimed = call
         .sender
         .claimed_user()
-        .filter(|_| call.caller.identity().is_none());
-    let proxied = given
-        .get("hive.server2.proxy.user")
-        .map(|it| claimed_user(it));
-    let caller = call.caller.clone().on_behalf_of(proxied.or(claimed))?;
+        .filter(|_| call.sender.named.is_none());
+    let mut caller = call.caller.clone().with_unchecked_name(claimed);
+    for (key, name) in &opening.users {
+        let user = proxied_user(&caller, key, name)?;
+        caller = service.act_for(caller, user).await?;
+    }
+    call.continue_as(&caller)?;
 
-    let mut conf = given.clone();
-    conf.retain(|key, _| !SERVER_PREFIXES.iter().any(|it| key.starts_with(it)));
-    let pool = POOL_KEYS.iter().find_map(|key| given.get(*key).cloned());
+    let named = opening.pool();
+    let pool = named
+        .as_ref()
+        .and_then(|(key, name)| settings::pool_named(key, name, |it| service.has_pool(it)));
+    let unknown = named.filter(|_| pool.is_none());
     let pool = pool.unwrap_or_else(|| service.default_pool(&caller));
-    let (conf, notes) = without_ignored(service, &caller, &pool, conf);
+    let (conf, mut notes) = without_ignored(service, &caller, &pool, opening.conf.clone());
+    notes.extend(unknown.map(|(key, _)| format!("Ignored, because Libra has no such pool: {key}")));
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool,
@@ -249,12 +231,12 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
 
     let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
     let session = Session::find(service, &caller, handle).await?;
-    if let Err(failure) = use_schema(call, &session, &given).await {
+    if let Err(failure) = use_schema(call, &session, &opening).await {
         service.close_session(&caller, &session.id).await?;
         return Err(failure);
     }
     let identifier = Fields::new().bytes(1, handle).bytes(2, handle);
-    let fetch_size = given.get(FETCH_SIZE).map_or("1000", String::as_str);
+    let fetch_size = opening.fetch_size.unwrap_or("1000");
     let response = Fields::new()
         .int(2, version)
         .nested(3, &Fields::new().nested(1, &identifier));
@@ -269,13 +251,11 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
 async fn use_schema(
     call: &Call<'_>,
     session: &Session,
-    given: &BTreeMap<String, String>,
+    opening: &Opening<'_>,
 ) -> Result<(), Failure> {
-    let schema = given
-        .get("use:database")
-        .filter(|it| !["", "default"].contains(&it.as_str()));
-    let parts = given
-        .get("use:catalog")
+    let schema = opening.schema.filter(|it| !["", "default"].contains(it));
+    let parts = opening
+        .catalog
         .into_iter()
         .chain(schema)
         .flat_map(|it| it.split('.'));
@@ -284,7 +264,7 @@ async fn use_schema(
         let request = SubmitRequest::sql(format!("USE {}", name.join(".")));
         until_succeeded(
             call.service,
-            session.submit(call, request, &Value::Absent).await?.job(),
+            session.submit(call, request, &[]).await?.job(),
         )
         .await?;
     }

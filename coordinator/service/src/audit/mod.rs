@@ -81,7 +81,9 @@ impl Service {
             ("outcome", json!(error.code.kind().name)),
         ];
         let (user, client) = (user.unwrap_or_default(), client.unwrap_or_default());
-        self.write_now(line("refusal", user, "", &client, more));
+        let proxy = identity.and_then(|it| it.proxy.as_ref());
+        let proxy = proxy.map_or("", |it| it.user.as_str());
+        self.write_now(line("refusal", user, proxy, &client, more));
     }
 
     /// Writes one line for each sender, with the number of refused requests that were not logged one by one.
@@ -109,16 +111,18 @@ impl Service {
         what: &str,
         more: [(&str, Value); N],
     ) {
-        let administrator = caller.administrator().map_or("", UserName::as_str);
+        let proxy = caller.proxy().map_or("", UserName::as_str);
         let user = caller.user().as_str();
-        self.write_now(line(what, user, administrator, &caller.client, more));
+        self.write_now(line(what, user, proxy, &caller.client, more));
     }
 
-    /// Writes a line to the audit log if the caller reads the result of another user.
+    /// Writes a line to the audit log if the caller reads the result of a statement that somebody else has sent.
     pub(crate) fn audit_result_read(&self, caller: &Caller, statement: &StatementSnapshot) {
         let record = &statement.record;
-        let reader = caller.identity().map(|identity| identity.user.as_str());
-        if reader.is_some_and(|reader| reader != record.user) {
+        if caller
+            .sender()
+            .is_some_and(|it| ![&*record.user, &*record.proxy].contains(&it.as_str()))
+        {
             let more = [
                 ("jobId", json!(statement.job().to_string())),
                 ("owner", json!(record.user)),
@@ -127,10 +131,12 @@ impl Service {
         }
     }
 
-    /// Writes a line to the audit log if the caller reads the log of another user's batch.
+    /// Writes a line to the audit log if the caller reads the log of a batch that somebody else has sent.
     pub(crate) fn audit_log_read(&self, caller: &Caller, batch: &BatchRecord) {
-        let reader = caller.identity().map(|identity| identity.user.as_str());
-        if reader.is_some_and(|reader| reader != batch.user) {
+        if caller
+            .sender()
+            .is_some_and(|it| ![&*batch.user, &*batch.proxy].contains(&it.as_str()))
+        {
             let more = [
                 ("batchId", json!(BatchId(batch.batch).to_string())),
                 ("owner", json!(batch.user)),
@@ -154,8 +160,8 @@ impl Service {
         let refusal = refusal.filter(|error| error.error_class == PERMISSION_DENIED);
         let refusal = refusal.map(|error| &error.message);
         let cancelled_by = record.cancelled_by.as_ref().map(|requester| {
-            let administrator = Some(&requester.administrator).filter(|it| !it.is_empty());
-            administrator.unwrap_or(&requester.user)
+            let proxy = Some(&requester.proxy).filter(|it| !it.is_empty());
+            proxy.unwrap_or(&requester.user)
         });
         let more = [
             ("jobId", json!(job.to_string())),
@@ -180,8 +186,8 @@ impl Service {
                 json!(record.result.as_ref().map(|result| result.rows)),
             ),
         ];
-        let (user, administrator) = (&record.user, &record.administrator);
-        Some(line("statement", user, administrator, &record.client, more))
+        let (user, proxy) = (&record.user, &record.proxy);
+        Some(line("statement", user, proxy, &record.client, more))
     }
 
     fn audited_sql(&self, code: &str) -> Option<String> {
@@ -270,11 +276,11 @@ impl BackgroundService {
             kind => change(kind).map(|(what, change)| {
                 let Event {
                     user,
-                    administrator,
+                    proxy,
                     client,
                     ..
                 } = event;
-                line(what, user, administrator, client, [("change", change)])
+                line(what, user, proxy, client, [("change", change)])
             }),
         };
         if let Some(mut line) = line {
@@ -290,14 +296,14 @@ impl BackgroundService {
 fn line<const N: usize>(
     what: &str,
     user: &str,
-    administrator: &str,
+    proxy: &str,
     client: &str,
     more: [(&str, Value); N],
 ) -> Map<String, Value> {
     let first = [
         ("what", json!(what)),
         ("user", json!(user)),
-        ("administrator", json!(administrator)),
+        ("proxy", json!(proxy)),
         ("client", json!(client)),
     ];
     let all = first.into_iter().chain(more);

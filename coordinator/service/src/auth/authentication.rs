@@ -17,7 +17,10 @@ use libra_raft::registry::Registry;
 use tokio::time::{Instant, timeout};
 
 use crate::auth::jwt::{Claims, LEEWAY_SECONDS};
-use crate::auth::tokens::{BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, parts};
+use crate::auth::passwords::Login;
+use crate::auth::tokens::{
+    BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, looks_like_token, parts,
+};
 use crate::registry::consensus::wait_for_leader;
 use crate::{ErrorCode, Identity, Role, Service, ServiceError};
 
@@ -72,7 +75,10 @@ impl Service {
         if self.view(|it| it.is_disabled(identity.user.as_str())) {
             return Err(ServiceError::disabled(identity.user.as_str()));
         }
-        self.inner.recent_uses.note(&identity);
+        // The groups of a former password must not be recorded as seen now.
+        if !identity.has_former_password() {
+            self.inner.recent_uses.note(&identity);
+        }
         Ok(Some(identity))
     }
 
@@ -132,7 +138,7 @@ impl Service {
             return Ok(identity);
         }
         // The directory must never see a token, not even one that this node refuses.
-        let is_token = parts(token).is_some() || jsonwebtoken::decode_header(token).is_ok();
+        let is_token = looks_like_token(token) || jsonwebtoken::decode_header(token).is_ok();
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
             return Err(refused("the token is not valid"));
         };
@@ -142,13 +148,30 @@ impl Service {
             ));
         }
         let address = address.map(|address| address.ip());
-        let claims = self.inner.passwords.accept(name, password, address).await?;
-        let identity = claims.and_then(|claims| {
-            // The registry stores this value, so it must say nothing about the password.
-            let credential = hash(&format!("ldap {}", claims.user));
-            self.external_identity(GroupSource::Ldap, claims, &credential, 0)
-        });
+        let login = self.inner.passwords.accept(name, password, address).await?;
+        let identity = login.and_then(|login| self.identity_of_login(login));
         identity.ok_or_else(|| refused("the name or the password is wrong"))
+    }
+
+    /// A password that the directory no longer accepts counts as an expired credential.
+    fn identity_of_login(&self, login: Login) -> Option<Identity> {
+        // The registry stores this value, so it must say nothing about the password.
+        let credential = hash(&format!("ldap {}", login.user));
+        let replaced_at_ms = login.ended_since.map(|since| {
+            let since_ms = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
+            self.now_ms().saturating_sub(since_ms).max(1)
+        });
+        let claims = Claims {
+            user: login.user,
+            groups: login.groups,
+            expires_at_ms: replaced_at_ms.unwrap_or_default(),
+        };
+        let identity = self.external_identity(GroupSource::Ldap, claims, &credential, 0)?;
+        Some(Identity {
+            replaced_at_ms,
+            has_expired: replaced_at_ms.is_some(),
+            ..identity
+        })
     }
 
     /// Waits until the caller's credential expires or has a [`Self::revocation`], and returns the error that ends the call.
@@ -190,6 +213,9 @@ impl Service {
     /// Why a request may not go on: its user was disabled or has lost their role with a group, or its token was revoked
     /// or replaced. `None` if nothing of this has happened since the request arrived.
     pub fn revocation(&self, identity: &Identity) -> Option<ServiceError> {
+        if let Some(error) = identity.proxy.as_ref().and_then(|it| self.revocation(it)) {
+            return Some(error);
+        }
         let user = identity.user.as_str();
         self.view(|registry| {
             if registry.is_disabled(user) {
@@ -219,12 +245,21 @@ impl Service {
         leaving: &str,
     ) -> Role {
         let (user, token) = (identity.user.as_str(), registry.token(&identity.token_id));
+        // A user for whom somebody acts has the role of their tokens, and the groups as last seen.
+        let absent = registry.user(user).filter(|_| identity.proxy.is_some());
+        if absent.is_some_and(|it| it.is_admin) {
+            return Role::Admin;
+        }
         let mut groups = token.map_or_else(
             || registry.own_groups(user).to_vec(),
             |it| registry.groups_of_token(it),
         );
         groups.retain(|it| it != leaving);
-        groups.extend(identity.external.iter().flat_map(|it| it.names.clone()));
+        let external = identity
+            .external
+            .as_ref()
+            .or(absent.and_then(|it| it.external.as_ref()));
+        groups.extend(external.iter().flat_map(|it| it.names.clone()));
         self.role(token.map_or("", |it| &it.role), user, &groups)
     }
 
@@ -362,6 +397,8 @@ impl Service {
             external: None,
             is_reader: false,
             token_id: String::new(),
+            replaced_at_ms: None,
+            proxy: None,
         })
     }
 
@@ -429,7 +466,10 @@ fn login_of(authorization: &[u8]) -> Option<(String, String)> {
 fn decode_login(encoded: &str) -> Option<(String, String)> {
     // Go clients omit the padding.
     let encoded = encoded.trim().trim_end_matches('=');
-    let decoded = String::from_utf8(BASE64_STANDARD_NO_PAD.decode(encoded).ok()?).ok()?;
+    let decoded = String::from_utf8(BASE64_STANDARD_NO_PAD.decode(encoded).ok()?);
+    // Python's `requests` sends Latin-1.
+    let decoded =
+        decoded.unwrap_or_else(|it| it.into_bytes().into_iter().map(char::from).collect());
     let (name, password) = decoded.split_once(':')?;
     Some((name.to_owned(), password.to_owned()))
 }

@@ -57,6 +57,10 @@ impl Principals {
         self.groups.extend(groups.iter().cloned());
     }
 
+    pub(crate) fn has_group(&self, name: &str) -> bool {
+        self.groups.contains(name)
+    }
+
     /// Says why a grant probably helps nobody. `None` if Libra knows its user or group.
     pub(crate) fn doubt(&self, grant: &Grant) -> Option<String> {
         let name = &grant.to;

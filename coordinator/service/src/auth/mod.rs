@@ -7,6 +7,7 @@ pub(crate) mod jwk;
 pub(crate) mod jwt;
 mod ldap;
 pub(crate) mod passwords;
+pub(crate) mod proxies;
 pub(crate) mod rights;
 pub(crate) mod shares;
 pub(crate) mod sign_on;

@@ -3,7 +3,8 @@
 //! A *client* is a user name together with an IP address. So a guess never affects the user at another address.
 //!
 //! **Invariant:** passwords are kept only as hashes, with a key that never leaves this process. Wrong guesses can delay
-//! the password with which a client has logged in, but they do not get it refused.
+//! the password with which a client has logged in, but they do not get it refused. A client that repeats a refused password
+//! does not make the directory lock the account.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -14,18 +15,23 @@ use libra_config::Ldap;
 use libra_proto::types::UserName;
 use ring::hmac;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
-use crate::auth::jwt::Claims;
-use crate::auth::ldap;
+use crate::auth::ldap::{self, Answer, MAX_ANSWER_AGE};
 use crate::auth::tokens::{is_built_in_user, random_secret};
 use crate::{ErrorCode, ServiceError};
 
-/// After this time, the directory is asked again for a password that was right.
-const MAX_LOGIN_AGE: Duration = Duration::from_secs(60);
-/// For this time, a refusal or an outage is also the answer for equal logins, such as those that have waited for it.
+/// For this time, an outage or an unknown name is also the answer for equal logins, such as those that have waited for it.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
-const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time until the directory is asked again for a password that it has refused: for one that was never right, and for
+/// a former one. Each further refusal makes the time four times as long. It must end, because the refusal may have been
+/// for a locked account.
+const WRONG_PAUSE: Duration = Duration::from_secs(60);
+const FORMER_PAUSE: Duration = Duration::from_mins(15);
+/// The time from the check of a password to the commit of a statement that came with it, at most.
+const MAX_SUBMIT_DELAY: Duration = Duration::from_secs(90);
+/// The number of present and former passwords that are remembered for a client.
+const MAX_PASSWORDS: usize = 3;
 /// After so many wrong passwords, a client can try one in each [`GUESS_INTERVAL`].
 const FREE_GUESSES: u32 = 5;
 const GUESS_INTERVAL: Duration = Duration::from_secs(30);
@@ -46,22 +52,87 @@ pub(crate) struct Passwords {
     new_logins: Semaphore,
 }
 
+/// A user whose password is right, or was right.
+pub(crate) struct Login {
+    pub(crate) user: String,
+    pub(crate) groups: Vec<String>,
+    /// Set if the directory refuses the password now: the time since it could last submit a statement.
+    pub(crate) ended_since: Option<Duration>,
+}
+
 #[derive(Default)]
 struct Client {
-    /// The last password that was right, and the last one that was wrong.
-    right: Option<Checked>,
+    /// The passwords that were right, the one that was checked last at the end.
+    accepted: Vec<Checked>,
+    /// The last password that was never right.
     wrong: Option<Checked>,
     groups: Vec<String>,
     /// Wrong passwords since the last right one, and the time of the last.
     guesses: (u32, Option<Instant>),
     missed_at: Option<Instant>,
-    outage_at: Option<Instant>,
+    failure: Option<(ServiceError, Instant)>,
 }
 
 /// A password that the directory has checked.
+#[derive(Clone, Copy)]
 struct Checked {
     hash: hmac::Tag,
-    at: Instant,
+    /// When it was right for the last time.
+    accepted_at: Option<Instant>,
+    /// The refusals since then, and the time of the first.
+    refusals: u32,
+    refused_at: Option<Instant>,
+    /// Until then the directory is not asked again.
+    counts_until: Instant,
+}
+
+impl Checked {
+    /// The state of a password after the directory's answer. `before` is its state until then.
+    fn after(before: Option<Self>, hash: hmac::Tag, answer: &Answer) -> Self {
+        let now = Instant::now();
+        let new = |accepted_at, age| Self {
+            hash,
+            accepted_at,
+            refusals: 0,
+            refused_at: None,
+            counts_until: now + age,
+        };
+        match answer {
+            Answer::Groups(_) => new(Some(now), MAX_ANSWER_AGE),
+            Answer::NoSuchUser => new(None, MAX_FAILURE_AGE),
+            Answer::WrongPassword => {
+                let before = before.unwrap_or_else(|| new(None, Duration::ZERO));
+                let pause = before.accepted_at.map_or(WRONG_PAUSE, |_| FORMER_PAUSE);
+                Self {
+                    refusals: before.refusals + 1,
+                    refused_at: before.refused_at.or(Some(now)),
+                    counts_until: now + pause * 4_u32.pow(before.refusals.min(4)),
+                    ..before
+                }
+            }
+        }
+    }
+}
+
+impl Client {
+    fn find(&self, hash: hmac::Tag) -> Option<Checked> {
+        let mut all = self.accepted.iter().chain(&self.wrong);
+        all.find(|it| it.hash.as_ref() == hash.as_ref()).copied()
+    }
+
+    fn remember(&mut self, checked: Checked) {
+        let is_same = |it: &Checked| it.hash.as_ref() == checked.hash.as_ref();
+        self.accepted.retain(|it| !is_same(it));
+        if checked.accepted_at.is_none() {
+            self.wrong = Some(checked);
+            return;
+        }
+        self.wrong.take_if(|it| is_same(it));
+        if self.accepted.len() >= MAX_PASSWORDS {
+            self.accepted.remove(0);
+        }
+        self.accepted.push(checked);
+    }
 }
 
 impl Passwords {
@@ -74,29 +145,39 @@ impl Passwords {
         }
     }
 
-    /// Returns the user and the groups. `None` if the name or the password is wrong.
+    /// Checks a name and a password. `None` if one of them is wrong, and the password was not right earlier.
     ///
     /// # Errors
-    /// When the directory does not answer, or the client has guessed too often.
+    /// When Libra allows no such name, the directory does not answer, or the client has guessed too often.
     pub(crate) async fn accept(
         &self,
         name: &str,
         password: &str,
         address: Option<IpAddr>,
-    ) -> Result<Option<Claims>, ServiceError> {
+    ) -> Result<Option<Login>, ServiceError> {
         // Directories treat many spellings as one name. So they are only asked for the very name that the user gets.
         let user = name.trim().to_ascii_lowercase();
+        if let Err(error) = user.parse::<UserName>() {
+            // Without the name, because it may be a password in the wrong field.
+            let message = format!(
+                "Libra has no users with such a name; allowed: {}",
+                error.allowed
+            );
+            return Err(ServiceError::new(ErrorCode::Unauthenticated, message));
+        }
         // For a directory, a login with an empty password is an anonymous one, and may succeed.
         let is_password = !password.is_empty() && !password.contains(char::is_control);
-        if !is_password || user.parse::<UserName>().is_err() || is_built_in_user(&user) {
+        if !is_password || is_built_in_user(&user) {
             return Ok(None);
         }
         let mut client = self.client(&user, address)?.lock_owned().await;
-        let is_right = self.check(&mut client, &user, password).await?;
-        Ok(is_right.then(|| Claims {
+        let checked = self.check(&mut client, &user, password).await?;
+        Ok(checked.accepted_at.map(|accepted_at| Login {
             user,
             groups: client.groups.clone(),
-            expires_at_ms: 0,
+            ended_since: checked
+                .refused_at
+                .map(|at| at.min(accepted_at + MAX_SUBMIT_DELAY).elapsed()),
         }))
     }
 
@@ -105,28 +186,22 @@ impl Passwords {
         client: &mut Client,
         user: &str,
         password: &str,
-    ) -> Result<bool, ServiceError> {
+    ) -> Result<Checked, ServiceError> {
         if let Some(at) = client.missed_at {
             sleep_until(at + MISS_PAUSE).await;
         }
         let hash = hmac::sign(&self.key, format!("{user}:{password}").as_bytes());
-        let [right_at, wrong_at] = [&client.right, &client.wrong].map(|checked| {
-            let same = checked
-                .as_ref()
-                .filter(|it| it.hash.as_ref() == hash.as_ref());
-            same.map(|it| it.at)
-        });
+        let before = client.find(hash);
         // A program that repeats an old password is not guessing, and must not keep the new one out.
-        let is_guess = right_at.is_none() && wrong_at.is_none();
-        client.missed_at = (is_guess && client.right.is_some()).then(Instant::now);
-        if is_within(right_at, MAX_LOGIN_AGE) {
-            return Ok(true);
+        let is_guess = before.is_none();
+        client.missed_at = (is_guess && !client.accepted.is_empty()).then(Instant::now);
+        if let Some(checked) = before.filter(|it| Instant::now() < it.counts_until) {
+            return Ok(checked);
         }
-        if is_within(wrong_at, MAX_FAILURE_AGE) {
-            return Ok(false);
-        }
-        if is_within(client.outage_at, MAX_FAILURE_AGE) {
-            return Err(outage());
+        if let Some((error, at)) = &client.failure
+            && at.elapsed() < MAX_FAILURE_AGE
+        {
+            return Err(error.clone());
         }
         let (guesses, guessed_at) = client.guesses;
         if is_guess {
@@ -136,51 +211,23 @@ impl Passwords {
             // Counted before the answer, because the client can hang up.
             client.guesses = (guesses.saturating_add(1), Some(Instant::now()));
         }
-        let answer = Box::pin(self.ask(user, password, right_at.is_some())).await;
-        let at = Instant::now();
-        match answer {
-            Ok(Some(groups)) => {
-                let right = Some(Checked { hash, at });
-                *client = Client {
-                    right,
-                    groups,
-                    ..Client::default()
-                };
-                Ok(true)
-            }
-            Ok(None) => {
-                client.right.take_if(|_| right_at.is_some());
-                client.wrong = Some(Checked { hash, at });
-                Ok(false)
-            }
-            Err(error) => {
-                tracing::warn!(error, "cannot use the LDAP directory {}", self.config.url);
-                client.guesses = (guesses, guessed_at);
-                client.outage_at = Some(at);
-                Err(outage())
-            }
+        let is_new = before.is_none_or(|it| it.accepted_at.is_none());
+        let answer = ldap::ask(
+            &self.config,
+            user,
+            Some(password),
+            is_new.then_some(&self.new_logins),
+        );
+        let answer = answer.await.inspect_err(|error| {
+            client.guesses = (guesses, guessed_at);
+            client.failure = Some((error.clone(), Instant::now()));
+        })?;
+        let checked = Checked::after(before, hash, &answer);
+        client.remember(checked);
+        if let Answer::Groups(groups) = answer {
+            (client.groups, client.guesses, client.missed_at) = (groups, (0, None), None);
         }
-    }
-
-    async fn ask(
-        &self,
-        user: &str,
-        password: &str,
-        is_logged_in: bool,
-    ) -> Result<Option<Vec<String>>, String> {
-        let answer = timeout(DIRECTORY_TIMEOUT, async {
-            let _permit = if is_logged_in {
-                None
-            } else {
-                self.new_logins.acquire().await.ok()
-            };
-            ldap::log_in(&self.config, user, password).await
-        });
-        let late = |_| format!("no answer within {DIRECTORY_TIMEOUT:?}");
-        answer
-            .await
-            .map_err(late)?
-            .map_err(|error| error.to_string())
+        Ok(checked)
     }
 
     fn client(
@@ -191,8 +238,11 @@ impl Passwords {
         let key = (user.to_owned(), address.map(network));
         let mut clients = self.clients.lock();
         if clients.len() >= MAX_CLIENTS && !clients.contains_key(&key) {
-            let is_logged_in =
-                |it: &Client| is_within(it.right.as_ref().map(|it| it.at), KEEP_LOGINS);
+            let is_logged_in = |it: &Client| {
+                it.accepted
+                    .iter()
+                    .any(|it| is_within(it.accepted_at, KEEP_LOGINS))
+            };
             clients.retain(|_, client| client.try_lock().ok().is_none_or(|it| is_logged_in(&it)));
             if clients.len() >= MAX_CLIENTS {
                 return Err(too_many("logins"));
@@ -220,10 +270,4 @@ fn too_many(what: &str) -> ServiceError {
     let mut error = ServiceError::new(ErrorCode::TooManyRequests, message);
     error.retry_after_seconds = Some(seconds);
     error
-}
-
-fn outage() -> ServiceError {
-    let message =
-        "the LDAP directory is not available, so the password cannot be checked: try again later";
-    ServiceError::new(ErrorCode::NoIdentityProvider, message)
 }

@@ -12,7 +12,7 @@ use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
     applied, command,
 };
-use libra_proto::types::{GrantError, Naming};
+use libra_proto::types::{EVERYONE, GrantError, Naming};
 use libra_raft::registry::Registry;
 use tokio::time::Instant;
 
@@ -214,6 +214,11 @@ impl Service {
         self.catch_up(caller).await?;
         let principals = self.principals();
         let owners = owners_of(object);
+        let asked: Vec<_> = asked
+            .iter()
+            .map(|it| self.to_known_spelling(it, &principals))
+            .collect();
+        let asked = &asked;
         let reviewed = self.view(|registry| {
             let granted = registry.grants().filter(|record| !record.is_missing);
             let review = Review {
@@ -236,6 +241,25 @@ impl Service {
             grants: reviewed.meant,
             warnings: reviewed.warnings,
         })
+    }
+
+    /// The same grant, with its user's name as [`Self::user_named`] spells it. Names of groups stay as they are.
+    fn to_known_spelling(&self, asked: &AskedGrant, principals: &Principals) -> AskedGrant {
+        let (mut meant, name) = (asked.clone(), &asked.grant.to);
+        let user = self.user_named(name);
+        let may_be_group = asked.grant.group().is_some()
+            || !asked.names_user && (principals.has_group(name) || principals.has_group(&user));
+        // A grant under the other spelling must stay revocable.
+        let is_granted = || self.view(|it| it.has_grant_record(&asked.grant));
+        if user != *name
+            && user != EVERYONE
+            && !user.contains(' ')
+            && !may_be_group
+            && !is_granted()
+        {
+            meant.grant.to = user;
+        }
+        meant
     }
 
     /// The users and groups that Libra knows from tokens, logins and its configuration.
@@ -305,7 +329,7 @@ impl Service {
 
     async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
         let caller = self.caller(Instant::now());
-        let caller = caller.on_behalf_of(request.user.parse().ok())?;
+        let caller = caller.with_unchecked_name(request.user.parse().ok());
         let change = match request.revoke {
             true => GrantChange::Revoke,
             false => GrantChange::Grant,
@@ -392,9 +416,6 @@ impl Service {
                 ..StatementAccess::default()
             };
         };
-        if caller.administrator().is_some() {
-            return self.access_of(caller.user().as_str());
-        }
         let (user, groups) = (identity.user.as_str(), &identity.groups);
         StatementAccess {
             groups: groups.clone(),

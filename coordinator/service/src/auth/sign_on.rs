@@ -127,7 +127,7 @@ impl Service {
             return Err(refused("the ID token has expired"));
         }
         let user = self.check_user(&claims.user)?;
-        let caller = caller.clone().on_behalf_of(Some(user))?;
+        let caller = caller.clone().with_unchecked_name(Some(user));
         let new = NewToken {
             user: claims.user.clone(),
             name: LOGIN_NAME.to_owned(),

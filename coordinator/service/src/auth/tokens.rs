@@ -57,6 +57,10 @@ impl Service {
         if !new.name.is_empty() {
             self.check_users_level(caller).await?;
         }
+        let new = NewToken {
+            user: self.user_named(&new.user),
+            ..new
+        };
         let (secret, record) = self.make_token(caller, new, None).await?;
         // Older nodes do not say how far they are.
         if self.view(Registry::feature_level) >= USERS_LEVEL {
@@ -253,6 +257,12 @@ pub(crate) fn describe_token(registry: &Registry, token: &TokenRecord, now_ms: u
 /// Splits a token of Libra into its id and its secret; `None` if the token has another form.
 pub(crate) fn parts(token: &str) -> Option<(&str, &str)> {
     token.strip_prefix(PREFIX)?.split_once('_')
+}
+
+/// Whether a text has the form of Libra's tokens, even if its end is damaged. A password can begin with `libra_` too.
+pub(crate) fn looks_like_token(text: &str) -> bool {
+    parts(text)
+        .is_some_and(|(_, secret)| secret.bytes().take_while(u8::is_ascii_hexdigit).count() >= 32)
 }
 
 pub(crate) fn hash(secret: &str) -> Vec<u8> {

@@ -171,9 +171,7 @@ impl Service {
             request_id,
             user: caller.user.to_string(),
             client: caller.client.clone(),
-            administrator: caller
-                .administrator()
-                .map_or_else(String::new, ToString::to_string),
+            proxy: caller.proxy().map_or_else(String::new, ToString::to_string),
             may_use_reserve: caller.may_use_reserve(),
             ..self.inner.registry.command(kind)
         }

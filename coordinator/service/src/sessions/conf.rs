@@ -104,6 +104,21 @@ pub(crate) fn check_conf(
     })
 }
 
+/// As [`check_conf`], for a client of Thrift or Livy. The names of its variables can have the letters of any language.
+pub(crate) fn check_client_conf(
+    conf: &BTreeMap<String, String>,
+    launched: Option<&Spark>,
+) -> Vec<FieldError> {
+    let is_variable = |key: &str| {
+        key.len() <= 256
+            && !key.is_ascii()
+            && key.chars().all(|it| it.is_alphanumeric() || it == '_')
+    };
+    let mut errors = check_conf(conf, launched);
+    errors.retain(|it| !it.field.strip_prefix("conf.").is_some_and(is_variable));
+    errors
+}
+
 /// Finds the invalid settings of a batch. `launch` says where the batch runs.
 pub(crate) fn check_batch_conf(
     conf: &BTreeMap<String, String>,

@@ -17,7 +17,7 @@ use libra_raft::registry::Registry;
 use tokio::time::{Instant, sleep, timeout_at};
 use uuid::Uuid;
 
-use crate::sessions::conf::check_conf;
+use crate::sessions::conf::check_client_conf;
 use crate::sessions::names::session_id_of;
 use crate::spark::placement::is_launch_key;
 use crate::statements::canonical::body_hash;
@@ -216,7 +216,7 @@ impl Service {
             |it| it.group().to_owned(),
         );
         let is_exclusive = self.is_exclusive(&group);
-        let errors = check_conf(&new.conf, is_exclusive.then_some(&config.spark));
+        let errors = check_client_conf(&new.conf, is_exclusive.then_some(&config.spark));
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }

@@ -89,7 +89,7 @@ impl Service {
         opened
     }
 
-    /// Finds the session of a Thrift client. It may have ended.
+    /// Finds the session of a Thrift client, which may have ended. Also returns the caller, acting for the session's user.
     ///
     /// # Errors
     /// When there is no such session, it belongs to somebody else, or there is no leader.
@@ -97,7 +97,7 @@ impl Service {
         &self,
         caller: &Caller,
         handle: Uuid,
-    ) -> Result<SessionRecord, ServiceError> {
+    ) -> Result<(SessionRecord, Caller), ServiceError> {
         // The id of a client's session is a UUID followed by the user's name.
         let prefix: SessionId = handle.to_string().parse().map_err(ServiceError::internal)?;
         let find = |registry: &Registry| {
@@ -112,10 +112,14 @@ impl Service {
             self.catch_up(caller).await?;
             found = self.view(find);
         }
-        match found {
-            Some(session) if caller.owns(&session.user) => Ok(session),
-            Some(_) => Err(ServiceError::unknown_session(handle).hidden()),
-            None => Err(ServiceError::unknown_session(handle)),
+        let session = found.ok_or_else(|| ServiceError::unknown_session(handle))?;
+        match self
+            .act_for(caller.clone(), session.user.parse().ok())
+            .await
+        {
+            Ok(caller) if caller.owns(&session.user) => Ok((session, caller)),
+            Err(error) if error.code != ErrorCode::Forbidden => Err(error),
+            _ => Err(ServiceError::unknown_session(handle).hidden()),
         }
     }
 

@@ -20,6 +20,7 @@ impl Service {
         force: bool,
     ) -> Result<ChangeUserResponse, ServiceError> {
         caller.may_administer()?;
+        let name = &*self.user_named(name);
         if let Some(error) = user_name_error("user", name) {
             return Err(ServiceError::invalid_fields(vec![error]));
         }
@@ -64,6 +65,7 @@ impl Service {
         name: &str,
     ) -> Result<ChangeUserResponse, ServiceError> {
         caller.may_administer()?;
+        let name = &*self.user_named(name);
         self.user(caller, name).await?;
         self.set_disabled(caller, name, false).await
     }

@@ -102,6 +102,7 @@ impl Service {
         group: &str,
         users: &[String],
     ) -> Result<ChangeGroupResponse, ServiceError> {
+        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.user_named(it)));
         let change = self.checked_change(caller, group, users).await?;
         let warnings = [
             self.warning_about(users, "New to Libra, so check the spelling", |it, user| {
@@ -126,6 +127,7 @@ impl Service {
         group: &str,
         users: &[String],
     ) -> Result<ChangeGroupResponse, ServiceError> {
+        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.user_named(it)));
         let change = self.checked_change(caller, group, users).await?;
         let own = caller
             .identity()

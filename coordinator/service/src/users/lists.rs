@@ -35,6 +35,7 @@ impl Service {
     /// # Errors
     /// When there is no such user, a plain user asks for somebody else, a node is too old, or there is no leader.
     pub async fn user(&self, caller: &Caller, name: &str) -> Result<GetUserResponse, ServiceError> {
+        let name = &*self.user_named(name);
         let is_own = caller.user().as_str() == name;
         if !is_own {
             caller.may_observe()?;

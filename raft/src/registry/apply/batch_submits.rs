@@ -38,12 +38,12 @@ impl Step<'_> {
                 .note_use_of_file(&command.user, &upload.name, self.now);
         }
         let number = self.registry.records.last_batch.saturating_add(1);
-        let administrator = self.requester().map(|it| it.administrator);
+        let proxy = self.requester().map(|it| it.proxy);
         let batch = BatchRecord {
             batch: number,
             state: BatchState::Queued.into(),
             user: command.user.clone(),
-            administrator: administrator.unwrap_or_default(),
+            proxy: proxy.unwrap_or_default(),
             client: self.command.client.clone(),
             pool: command.pool.clone(),
             name: command.name.clone(),

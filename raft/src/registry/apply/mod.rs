@@ -369,7 +369,7 @@ fn append_events(
         position: Some(Position { index, ordinal }),
         at_ms,
         user: asked_by.user.clone(),
-        administrator: asked_by.administrator.clone(),
+        proxy: asked_by.proxy.clone(),
         client: asked_by.client.clone(),
         kind: Some(kind),
     }));
@@ -378,7 +378,7 @@ fn append_events(
 fn requester(command: &Command) -> Requester {
     Requester {
         user: command.user.clone(),
-        administrator: command.administrator.clone(),
+        proxy: command.proxy.clone(),
         client: command.client.clone(),
     }
 }

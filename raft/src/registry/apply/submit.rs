@@ -368,9 +368,9 @@ impl Step<'_> {
             client: self.command.client.clone(),
             parameters: command.parameters.clone(),
             credential: command.credential,
-            administrator: self
+            proxy: self
                 .requester()
-                .map(|requester| requester.administrator)
+                .map(|requester| requester.proxy)
                 .unwrap_or_default(),
             only_reads: command.only_reads,
             // A client sends a forwarded operation to Spark itself, so no other node needs the user's rights.

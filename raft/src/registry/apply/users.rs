@@ -26,7 +26,7 @@ impl Step<'_> {
             Kind::DisableUser(_) | Kind::ChangeGroup(_) => &self.command.user,
             _ => return Ok(()),
         };
-        let mut users = [user, &self.command.user, &self.command.administrator].into_iter();
+        let mut users = [user, &self.command.user, &self.command.proxy].into_iter();
         match users.find(|it| self.registry.is_disabled(it)) {
             Some(user) => Err(reject(RejectionCode::UserDisabled, user.as_str())),
             None => Ok(()),
@@ -184,7 +184,7 @@ impl Step<'_> {
         let Some(access) = &command.access else {
             return;
         };
-        let is_own = self.command.administrator.is_empty() && command.credential != 0;
+        let is_own = self.command.proxy.is_empty() && command.credential != 0;
         if !is_own || access.is_reader {
             return;
         }

@@ -208,7 +208,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ..command(Kind::NoteLeader(NoteLeader {}))
     };
     let of_an_administrator = Command {
-        administrator: "root".to_owned(),
+        proxy: "root".to_owned(),
         ..of_a_user.clone()
     };
     let kinds = kinds.into_iter().map(|(name, kind)| (name, command(kind)));
@@ -222,7 +222,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
 fn requester() -> Option<Box<Requester>> {
     Some(Box::new(Requester {
         user: "ann".to_owned(),
-        administrator: "root".to_owned(),
+        proxy: "root".to_owned(),
         client: "h:1".to_owned(),
     }))
 }
@@ -241,7 +241,7 @@ pub(super) fn entities() -> Vec<(&'static str, Entity)> {
     };
     let with_requesters = StatementRecord {
         job: 1,
-        administrator: "root".to_owned(),
+        proxy: "root".to_owned(),
         cancelled_by: requester(),
         ..StatementRecord::default()
     };

@@ -146,7 +146,7 @@ fn a_statement_for_ones_own_session_never_lands_in_anothers() {
 fn for_ann(bench: &Bench, kind: Kind) -> Command {
     Command {
         user: "ann".to_owned(),
-        administrator: "root".to_owned(),
+        proxy: "root".to_owned(),
         client: "h:1".to_owned(),
         ..bench.command(kind)
     }
@@ -213,18 +213,15 @@ fn records_say_which_administrator_acted_for_whom() {
         bench.apply_command(&command);
     }
     let statement = bench.statement(1);
-    assert_eq!(statement.administrator, "root");
+    assert_eq!(statement.proxy, "root");
     let cancelled_by = statement.cancelled_by.as_deref().unwrap();
-    assert_eq!(
-        (&*cancelled_by.user, &*cancelled_by.administrator),
-        ("ann", "root")
-    );
+    assert_eq!((&*cancelled_by.user, &*cancelled_by.proxy), ("ann", "root"));
 
     bench.done(ends(1, StatementState::Cancelled));
     let epoch = bench.session("a").epoch;
     bench.done(closed("a", epoch));
     let event = bench.events.last().unwrap();
     assert!(matches!(event.kind, Some(event::Kind::SessionEnded(_))));
-    let by = (&*event.user, &*event.administrator, &*event.client);
+    let by = (&*event.user, &*event.proxy, &*event.client);
     assert_eq!(by, ("ann", "root", "h:1"), "not the node that closed it");
 }

@@ -14,6 +14,7 @@ async fn real_two_users_work_over_all_transports() -> Result<()> {
     let certificates = Certificates::new(&[]).await?;
     let mut node = with_logins(Libra::on(&SharedSpark::find()?.endpoint))
         .set("libra.tls.optional", true)
+        .set("libra.security.proxies.hue.users", "*")
         .set("libra.results.max-rows", 5_000);
     for (key, value) in certificates.of_node(1) {
         node = node.env(key, &value);

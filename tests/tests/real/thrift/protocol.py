@@ -1,11 +1,15 @@
 """PyHive and impyla on Libra's Thrift port. The arguments after those of `users.py`: the port, and the file of the CA."""
 
 import base64
+import os
+import re
 import ssl
 import sys
 import time
 import uuid
+import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from impala import dbapi as impyla
@@ -14,7 +18,7 @@ from TCLIService import ttypes
 from thrift.transport.THttpClient import THttpClient
 
 sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import TOKENS, call
+from users import TOKENS, add_user, call, shell
 
 PORT, CA = int(sys.argv[5]), sys.argv[6]
 SLOW = "SELECT reflect('java.lang.Thread', 'sleep', 100L) FROM range(0, 1200, 1, 1)"
@@ -25,11 +29,12 @@ def binary(user, **options):
     return hive.connect("127.0.0.1", PORT, username=user, password=TOKENS.get(user, "no"), auth="LDAP", **options).cursor()
 
 
-def http(user, scheme="http"):
-    transport = THttpClient(f"{scheme}://127.0.0.1:{PORT}/cliservice", ssl_context=ssl.create_default_context(cafile=CA))
+def http(user, scheme="http", query="", headers=None, **options):
+    url = f"{scheme}://127.0.0.1:{PORT}/cliservice{query}"
+    transport = THttpClient(url, ssl_context=ssl.create_default_context(cafile=CA))
     login = base64.b64encode(f"{user}:{TOKENS[user]}".encode()).decode()
-    transport.setCustomHeaders({"Authorization": f"Basic {login}"})
-    return hive.connect(thrift_transport=transport).cursor()
+    transport.setCustomHeaders({"Authorization": f"Basic {login}", **(headers or {})})
+    return hive.connect(thrift_transport=transport, **options).cursor()
 
 
 def rows(cursor, sql):
@@ -52,7 +57,8 @@ def statement_of(cursor):
 
 
 def final_state(cursor):
-    while (state := cursor.poll().operationState) in (State.PENDING_STATE, State.RUNNING_STATE):
+    """The loop of PyHive's README."""
+    while (state := cursor.poll().operationState) in (State.INITIALIZED_STATE, State.RUNNING_STATE):
         pass
     return state
 
@@ -81,19 +87,105 @@ def settings_name_the_pool_and_the_tags():
     assert [statement[it] for it in ("pool", "tags", "source")] == ["low-priority", ["a", "b"], "thrift"], statement
     cursor.execute("SET libra.pool = none")
     fails("none", rows, cursor, "SELECT 1")
-    cursor.execute("SET libra.pool = high-priority")
+    cursor.execute("/* a tool's comment */ SET libra.pool = high-priority")
     rows(cursor, "SELECT 1")
     assert "in the pool high-priority: succeeded" in str(cursor.fetch_logs())
     fails("none", binary, "alice", configuration={"libra.pool": "none"})
     fails("SCHEMA_NOT_FOUND", binary, "alice", configuration={"use:database": "none"})
 
 
+def each_way_to_name_a_user_counts():
+    add_user("hue")
+    for account, name in ("admin", "admins"), ("hue", "hue"):
+        keys = ["hive.server2.proxy.user", "set:hiveconf:kyuubi.session.proxy.user"]
+        cursors = [binary(account, configuration={key: "bob"}) for key in keys]
+        cursors += [http(account, query="?doAs=bob"), http(account, headers={"X-Libra-User": "bob"})]
+        for cursor in cursors:
+            assert rows(cursor, "SELECT current_user()") == [("bob",)]
+            assert statement_of(cursor)["proxy"] == name
+        fails("when the session opens", cursors[0].execute, "SET hive.server2.proxy.user=alice")
+        fails("two users", http, account, query="?doAs=bob", configuration={keys[0]: "alice"})
+        fails(keys[0], binary, account, configuration={keys[0]: ""})
+        fails("proxyUser", http, account, query="?proxyUser=bob")
+        fails("x-forwarded-user", http, account, headers={"X-Forwarded-User": "bob"})
+    fails("administrator", binary, "hue", configuration={keys[0]: "admins"})
+    fails("forbidden", binary, "alice", configuration={keys[0]: "bob"})
+    fails("forbidden", http, "alice", query="?doAs=bob")
+
+
+def with_overlay(cursor, sql, overlay):
+    answer = cursor._connection.client.ExecuteStatement(ttypes.TExecuteStatementReq(cursor._connection.sessionHandle, sql, overlay))
+    assert not answer.status.errorMessage, answer.status.errorMessage
+    cursor._operationHandle = answer.operationHandle
+    return statement_of(cursor)
+
+
 def settings_of_other_gateways_count():
-    settings = {"hive.server2.proxy.user": "bob", "spark.sql.thriftserver.scheduler.pool": "low-priority", "kyuubi.any": "1"}
-    cursor = binary("admin", configuration=settings)
-    assert rows(cursor, "SELECT current_user()") == [("bob",)]
+    settings = {"spark.sql.thriftserver.scheduler.pool": "low-priority", "kyuubi.client.version": "1"}
+    cursor = binary("alice", configuration=settings | {"set:hivevar:x": "var", "set:hiveconf:x": "conf", "set:hivevar:größe": "9"})
+    assert rows(cursor, "SELECT '${x}', ${größe}") == [("var", 9)]
     assert statement_of(cursor)["pool"] == "low-priority"
-    fails("forbidden", binary, "alice", configuration=settings)
+    assert with_overlay(cursor, "SELECT 1", {"kyuubi.operation.scheduler.pool": "interactive"})["pool"] == "interactive"
+    cursor.execute("SET spark.job.description=every night")
+    for name, pool in ("high-priority", "high-priority"), ("unknown", "default"):
+        cursor.execute(f"SET spark.scheduler.pool={name}")
+        rows(cursor, "SELECT 1")
+        statement = statement_of(cursor)
+        assert (statement["pool"], statement["description"]) == (pool, "every night"), statement
+    cursor.execute("SET spark.sql.thriftServer.queryTimeout=2")
+    fails("LIBRA_TIMEOUT", cursor.execute, SLOW)
+
+
+def a_setting_that_libra_cannot_obey_is_refused():
+    key, cursor = "kyuubi.operation.plan.only.mode", binary("bob")
+    for name in key, "kyuubi.of.next.year":
+        fails(name, binary, "bob", configuration={f"set:hiveconf:{name}": "analyze"})
+        fails(name, with_overlay, cursor, "SELECT 1", {name: "analyze"})
+        fails(name, cursor.execute, f"-- a comment\nSET {name}=analyze")
+    fails("partitionOverwriteMode", with_overlay, cursor, "SELECT 1", {"spark.sql.sources.partitionOverwriteMode": "dynamic"})
+    # Only Spark sees which key this sets.
+    cursor.execute(f"SET name={key}")
+    cursor.execute("SET ${name}=analyze")
+    fails("RESET", cursor.execute, "SELECT 1")
+    cursor.execute(f"RESET `{key}`")
+    assert rows(cursor, "SELECT 1") == [(1,)]
+
+
+def each_key_of_the_peer_was_judged():
+    """A key that a new Spark adds fails this case until it has a rule."""
+    keys, jars = set(), Path(os.environ["SPARK_HOME"], "jars")
+    for name in "hive-common", "hive-jdbc", "spark-catalyst", "spark-hive":
+        for jar in map(zipfile.ZipFile, jars.glob(f"{name}*.jar")):
+            for entry in filter(re.compile(r"HiveConf|SQLConf\$\.|HiveUtils|jdbc/Hive|thriftserver/|hive/service").search, jar.namelist()):
+                # A whole constant of a class: its length comes before it, and the tag of the next one after it.
+                keys.update(re.findall(rb"(?s)\x01\0.((?:hive\.server2|spark\.sql\.(?:hive\.)?thrift[Ss]erver)\.[\w.-]*\w)(?=[\x01-\x13])", jar.read(entry)))
+    text = (Path(__file__).parents[4] / "coordinator/ports/front/src/gateway_keys.txt").read_text()
+    rules = [line for line in text.split("[unknown]")[0].splitlines() if re.match(r"[a-z][^=]*$", line)]
+    missing = [key for key in map(bytes.decode, keys) if not any(fnmatchcase(key, rule) for rule in rules)]
+    assert len(keys) > 100 and not missing, (len(keys), missing)
+
+
+def a_queued_statement_is_polled_to_its_end():
+    shell("libra admin pools set waiting && libra admin pools pause waiting")
+    cursor = binary("bob")
+    cursor.execute("SET libra.pool=waiting")
+    cursor.execute("SELECT 1", async_=True)
+    assert cursor.poll().operationState == State.RUNNING_STATE
+    assert statement_of(cursor)["state"] == "queued"
+    shell("libra admin pools resume waiting")
+    assert final_state(cursor) == State.FINISHED_STATE
+
+
+def listings_take_the_peers_patterns():
+    cursor, schema = binary("admin"), f"s{uuid.uuid4().hex}"
+    client, session = cursor._connection.client, cursor._connection.sessionHandle
+    cursor.execute(f"CREATE SCHEMA {schema}")
+    cursor.execute(f"CREATE VIEW {schema}.v AS SELECT 1 AS a")
+    for catalog, pattern in ("hive", schema), (schema, schema), (None, f"none|{schema}"):
+        handle = client.GetTables(ttypes.TGetTablesReq(session, catalog, pattern)).operationHandle
+        names = client.FetchResults(ttypes.TFetchResultsReq(handle, maxRows=9)).results.columns[2].stringVal.values
+        assert names == ["v"], (catalog, pattern, names)
+    cursor.execute(f"DROP SCHEMA {schema} CASCADE")
 
 
 def statements_stop():
@@ -130,7 +222,8 @@ def a_repeated_call_has_one_effect():
         return answer.results.columns[0].i64Val.values, answer.hasMoreRows
 
     assert [page(it) for it in (7, 7, 8, 8, 9)] == 2 * [([0, 0, 5], True)] + 2 * [([6], False)] + [([], False)]
-    assert page(10, ttypes.TFetchOrientation.FETCH_FIRST) == ([0, 0, 5], True)
+    assert page(10, ttypes.TFetchOrientation.FETCH_PRIOR) == ([0, 5, 6], False)
+    assert page(11, ttypes.TFetchOrientation.FETCH_FIRST) == ([0, 0, 5], True)
     cursor.execute(f"DROP TABLE {table}")
 
 
@@ -149,7 +242,12 @@ with ThreadPoolExecutor(3) as threads:
         lambda: each_transport_knows_its_user("bob"),
         a_wrong_login_is_refused,
         settings_name_the_pool_and_the_tags,
+        each_way_to_name_a_user_counts,
         settings_of_other_gateways_count,
+        a_setting_that_libra_cannot_obey_is_refused,
+        each_key_of_the_peer_was_judged,
+        a_queued_statement_is_polled_to_its_end,
+        listings_take_the_peers_patterns,
         statements_stop,
         a_repeated_call_has_one_effect,
         a_result_beyond_the_limit_is_whole_or_an_error,

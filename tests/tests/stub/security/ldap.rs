@@ -1,12 +1,13 @@
 //! Names and passwords from a real OpenLDAP.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::flight_service_client::FlightServiceClient;
 use futures::future::try_join_all;
 use libra_tests::harness::{
-    Api, Directory, Libra, LibraBuilder, Reply, Signal, create_token, until,
+    Api, Directory, Libra, LibraBuilder, Reply, Signal, create_token, sleep_for, until,
 };
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use reqwest::Method;
@@ -160,6 +161,7 @@ async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
     for _ in 0..8 {
         me(api, "alice", "her-old-password").await?.expect(&[401])?;
     }
+    ensure!(directory.lookups("alice")? == 1);
     me(api, "alice", "alice-password").await?.expect(&[200])?;
     for name in ["alice", "bob"] {
         for (guess, status) in [401, 401, 401, 401, 401, 429].into_iter().enumerate() {
@@ -229,4 +231,148 @@ async fn an_outage_is_no_wrong_password() -> Result<()> {
         Ok(me(&node.api, "bob", "bob-password").await?.status == 200)
     })
     .await
+}
+
+async fn post(api: &Api, (name, password): (&str, &str), path: &str, body: Value) -> Result<Reply> {
+    let request = api.request(Method::POST, &format!("/api/v1/{path}"));
+    api.send(request.basic_auth(name, Some(password)).json(&body))
+        .await
+}
+
+async fn get(api: &Api, (name, password): (&str, &str), path: &str) -> Result<Reply> {
+    let request = api.request(Method::GET, &format!("/api/v1/{path}"));
+    api.send(request.basic_auth(name, Some(password))).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let with_directory = || node(stub.connection_string(), directory.settings());
+    let node = with_directory()
+        .set("libra.security.roles.admin.groups", "libra-admins")
+        .start()
+        .await?;
+    let (api, admin, carol) = (
+        &node.api,
+        ("", BOOTSTRAP),
+        ("Carol.Smith", "Carol.Smith-password"),
+    );
+
+    // The administrator writes her name as the directory does, before she has ever logged in.
+    let grant = json!({"right": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
+    let granted = post(api, admin, "rights", grant)
+        .await?
+        .expect(&[201])?
+        .text();
+    ensure!(granted.contains("carol.smith"), "{granted}");
+    let member = api.request(Method::PUT, "/api/v1/groups/own/members/Carol.Smith");
+    api.send(member.bearer_auth(BOOTSTRAP))
+        .await?
+        .expect(&[200, 201])?;
+    // Neither a second `cn` nor a group in another folder makes her an administrator.
+    let shown: Value = get(api, carol, "me").await?.json(&[200])?;
+    ensure!(
+        shown["groups"] == json!(["chess", "own"]) && shown["roles"] == json!(["user"]),
+        "{shown}"
+    );
+    post(api, admin, "users/Carol.Smith/disable", json!({}))
+        .await?
+        .expect(&[200])?;
+    get(api, carol, "me").await?.expect(&[401])?;
+    for name in ["Carol.Smith", "CAROL.SMITH"] {
+        let refusal = get(api, admin, &format!("me?doAs={name}"))
+            .await?
+            .expect(&[403])?
+            .text();
+        ensure!(refusal.contains("is disabled"), "{refusal}");
+    }
+
+    let refusal = me(api, "o'neil", "any").await?.expect(&[401])?.text();
+    ensure!(refusal.contains("such a name"), "{refusal}");
+    directory.set_password("Dora", "libra_my_secret").await?;
+    me(api, "dora", "libra_my_secret").await?.expect(&[200])?;
+    directory.set_password("Alice", "ü").await?;
+    // `alice:ü` in Latin-1
+    let latin = api
+        .request(Method::GET, "/api/v1/me")
+        .header("authorization", "Basic YWxpY2U6/A==");
+    api.send(latin).await?.expect(&[200])?;
+
+    let settings = directory
+        .settings()
+        .into_iter()
+        .filter(|(key, _)| !key.contains(".bind-"));
+    let limited = self::node(stub.connection_string(), settings)
+        .set(
+            "libra.security.ldap.bind-dn",
+            "cn=Searcher,ou=people,dc=example",
+        )
+        .set("libra.security.ldap.bind-password", "searcher-password")
+        .start()
+        .await?;
+    let refusal = me(&limited.api, "bob", "bob-password")
+        .await?
+        .expect(&[403])?
+        .text();
+    ensure!(refusal.contains("size limit"), "{refusal}");
+    Ok(())
+}
+
+/// Libra asks the directory again after a minute, so this test takes that long.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_changes_in_the_directory_count_and_lock_nobody_out() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let node = node(stub.connection_string(), directory.settings())
+        .set("libra.security.proxies.bob.groups", "readers");
+    let node = node.start().await?;
+    let (api, old, new, proxy) = (
+        &node.api,
+        ("alice", "alice-password"),
+        ("alice", "new"),
+        ("bob", "bob-password"),
+    );
+    let submit = |login| async move {
+        let reply = post(
+            api,
+            login,
+            "sessions/default/statements",
+            json!({"code": "SELECT 1"}),
+        )
+        .await?;
+        let statement: Value = reply.json(&[200, 202])?;
+        anyhow::Ok(format!(
+            "statements/{}",
+            statement["jobId"].as_str().context("no id")?
+        ))
+    };
+    let earlier = submit(old).await?;
+    let dora: Value = get(api, proxy, "me?doAs=dora").await?.json(&[200])?;
+    ensure!(dora["groups"] == json!(["readers"]), "{dora}");
+    directory.set_password("Alice", new.1).await?;
+    directory.delete_user("Dora").await?;
+    get(api, new, "me").await?.expect(&[200])?;
+
+    until(
+        "both changes to count",
+        TIME_LIMIT + Duration::from_secs(60),
+        || async {
+            get(api, old, &earlier).await?.expect(&[200])?;
+            Ok(get(api, old, "me").await?.status == 401
+                && get(api, proxy, "me?doAs=dora").await?.status == 403)
+        },
+    )
+    .await?;
+    get(api, ("", BOOTSTRAP), "me?doAs=dora")
+        .await?
+        .expect(&[403])?;
+    // A client that polls for some seconds.
+    for _ in 0..6 {
+        get(api, old, &earlier).await?.expect(&[200])?;
+        sleep_for(Duration::from_millis(600)).await;
+    }
+    ensure!(directory.refused_passwords()? == 1);
+    let later = submit(new).await?;
+    get(api, old, &later).await?.expect(&[404])?;
+    ensure!(submit(old).await.is_err());
+    Ok(())
 }

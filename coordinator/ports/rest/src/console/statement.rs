@@ -124,6 +124,7 @@ fn sender(record: &StatementRecord) -> Markup {
         ("Pool", link("pool", &record.pool)),
         ("Client", html! { (client_of_statement(record)) }),
     ];
+    known.extend((!record.proxy.is_empty()).then(|| ("Proxy", html! { (record.proxy) })));
     known.extend(
         record
             .description

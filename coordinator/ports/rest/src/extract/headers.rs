@@ -2,14 +2,11 @@
 
 use http::{HeaderMap, header};
 use libra_proto::registry::StatementSource;
-use libra_proto::types::UserName;
 use libra_service::FieldError;
 use uuid::Uuid;
 
 use crate::problem::Problem;
 
-/// The user for whom the request is sent.
-pub(crate) const USER: &str = "x-libra-user";
 /// The id of a client program that gets its own Spark session.
 pub(crate) const CLIENT_SESSION: &str = "x-libra-client-session";
 /// Makes a POST safe to retry.
@@ -50,14 +47,6 @@ fn parsed<T>(
     };
     let wrong = || Problem::invalid(vec![FieldError::new(shown, text, allowed)]);
     parse(text).map(Some).ok_or_else(wrong)
-}
-
-/// The header `X-Libra-User`.
-pub fn user(headers: &HeaderMap) -> Result<Option<UserName>, Problem> {
-    let allowed = "one of ^[A-Za-z0-9._@-]{1,128}$";
-    parsed(headers, (USER, "X-Libra-User"), allowed, |it| {
-        it.parse().ok()
-    })
 }
 
 /// The header `X-Libra-Client-Session`.
@@ -129,9 +118,12 @@ mod tests {
     #[test]
     fn a_header_given_twice_is_refused() {
         let mut headers = HeaderMap::new();
-        headers.append(USER, "alice".parse().unwrap());
-        assert_eq!(user(&headers).unwrap().unwrap().as_str(), "alice");
-        headers.append(USER, "bob".parse().unwrap());
-        assert!(user(&headers).is_err());
+        headers.append(IDEMPOTENCY_KEY, "alice".parse().unwrap());
+        assert_eq!(
+            idempotency_key(&headers).unwrap().unwrap().as_str(),
+            "alice"
+        );
+        headers.append(IDEMPOTENCY_KEY, "bob".parse().unwrap());
+        assert!(idempotency_key(&headers).is_err());
     }
 }

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use http::Uri;
+use libra_front::DO_AS;
 use libra_service::{Allowed, FieldError, StatementFilter};
 use libra_storage::history::CONDITIONS;
 
@@ -22,12 +23,16 @@ pub(crate) struct Query {
 }
 
 impl Query {
-    /// Parses the query of `uri`. Only the parameters in `known` are allowed.
+    /// Parses the query of `uri`. Only the parameters in `known` are allowed, and `doAs`, which authentication has read.
     pub(crate) fn of(uri: &Uri, known: &[&str]) -> Self {
         let raw = uri.query().unwrap_or_default();
+        let pairs = form_urlencoded::parse(raw.as_bytes());
         Self {
             has_plus: raw.contains('+'),
-            ..Self::of_pairs(form_urlencoded::parse(raw.as_bytes()), known)
+            ..Self::of_pairs(
+                pairs.filter(|(name, _)| !name.eq_ignore_ascii_case(DO_AS)),
+                known,
+            )
         }
     }
 

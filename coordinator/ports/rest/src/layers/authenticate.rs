@@ -12,9 +12,9 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use hyper::body::{Body as _, Frame, SizeHint};
-use libra_front::Access;
 use libra_front::tls::Peer;
-use libra_proto::types::{BatchId, JobId};
+use libra_front::{Access, named_user};
+use libra_proto::types::{BatchId, JobId, UserName};
 use libra_service::{Credentials, Purpose, ServiceError, bearer_token};
 
 use crate::problem::Problem;
@@ -35,6 +35,8 @@ pub(crate) struct RequestCredentials {
     authorization: Option<HeaderValue>,
     pub peer: Peer,
     purpose: Purpose,
+    /// The user for whom the sender wants to act.
+    named: Result<Option<UserName>, ServiceError>,
     /// See [`Credentials::resource`].
     pub resource: Option<String>,
     /// Set if a page of another web site may have sent the request. Cookie and certificate are then not accepted.
@@ -69,6 +71,7 @@ impl RequestCredentials {
             authorization: header.cloned().or(cookie),
             peer,
             purpose: Purpose::Work,
+            named: named_user(&parts.headers, &parts.uri),
             resource: None,
             foreign_page: is_checked
                 .then(|| browser::check_origin(parts).err())
@@ -89,13 +92,14 @@ impl RequestCredentials {
         self.authorization.is_some()
     }
 
-    /// Authenticates the request.
+    /// Authenticates the request, for the user whom it names.
     pub(crate) async fn access(&self, api: &Api) -> Access {
         let authorization = self.authorization.as_ref().map(HeaderValue::as_bytes);
-        self.access_with(api, authorization).await
+        let access = self.access_with(api, authorization).await;
+        access.acting_for(self.named.clone()).await
     }
 
-    /// Authenticates the request with another value of `Authorization`.
+    /// Authenticates the request with another value of `Authorization`, for the owner of that credential.
     pub(crate) async fn access_with(&self, api: &Api, authorization: Option<&[u8]>) -> Access {
         let operation = self.operation.as_str();
         if let Some(problem) = &self.foreign_page {

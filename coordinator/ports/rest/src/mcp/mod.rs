@@ -27,7 +27,7 @@ use futures::{StreamExt as _, stream};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use libra_config::McpMode;
-use libra_front::{Access, POOL, USER, parse_header, statement_tags, wants_reuse};
+use libra_front::{Access, POOL, parse_header, statement_tags, wants_reuse};
 use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -179,11 +179,7 @@ async fn authenticate(
                 access.record_error(&error);
                 return Err(oauth::challenge(api, parts, error));
             }
-            caller => {
-                let caller =
-                    caller.and_then(|it| it.on_behalf_of(parse_header(&parts.headers, USER)?));
-                return Ok((access, caller));
-            }
+            caller => return Ok((access, caller)),
         }
     }
 }

@@ -29,7 +29,8 @@ use super::{Api, actuator, routes};
     info(
         title = "Libra",
         description = "Runs SQL statements in parallel on Spark Connect, even if a coordinator \
-                       fails"
+                       fails. With each request, a proxy or an administrator can name the user for whom it \
+                       acts: in the header `X-Libra-User`, or in the query parameter `doAs`."
     ),
     components(schemas(ProblemBody))
 )]

@@ -49,7 +49,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     params(
         ("Idempotency-Key" = Option<String>, Header, description =
             "A unique key of your choice: requests with the same key take effect once"),
-        ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
+        ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body = SubmitBatchRequest,
     responses(
@@ -73,8 +73,7 @@ pub(crate) async fn submit(
         idempotency_key: key.map(|key| format!("{PATH}\n{key}")).unwrap_or_default(),
         body_hash: hash.unwrap_or_default(),
     };
-    let user = super::sessions::user(&head, None)?;
-    let caller = head.caller_from(&api, Instant::now()).on_behalf_of(user)?;
+    let caller = head.caller_from(&api, Instant::now());
     let submitted = api.service().submit_batch(&caller, submission).await?;
     let location = format!("{PATH}/{}", submitted.batch.batch_id);
     let mut response = (StatusCode::CREATED, Json(submitted.batch)).into_response();
@@ -273,7 +272,7 @@ pub(crate) async fn cancel(
 #[utoipa::path(put, path = "/api/v1/files/{name}", operation_id = "putFile", tag = "batches",
     params(
         ("name" = String, Path, description = "The file's name", example = "job.py"),
-        ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
+        ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content"),
     responses(
@@ -287,8 +286,7 @@ pub(crate) async fn put_file(
     request: Request,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let user = super::sessions::user(&head, None)?;
-    let caller = head.caller_from(&api, Instant::now()).on_behalf_of(user)?;
+    let caller = head.caller_from(&api, Instant::now());
     let _open = api.open_stream(&caller)?;
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());

@@ -9,7 +9,6 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Head;
-use super::sessions::user;
 use crate::Api;
 use crate::problem::Problem;
 
@@ -25,11 +24,12 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ))]
 pub(crate) async fn get(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let caller = head.caller(&api).on_behalf_of(user(&head, None)?)?;
+    let caller = head.caller(&api);
     let identity = caller.identity();
     let role = identity.map_or(Role::Admin, |identity| identity.role);
     let me = Me {
         user: caller.user().to_string(),
+        proxy: caller.proxy().map(ToString::to_string),
         groups: identity.map(|it| it.groups.clone()).unwrap_or_default(),
         roles: vec![role.label().into()],
         expires_at: Timestamp::if_set(identity.map_or(0, |it| it.expires_at_ms)),

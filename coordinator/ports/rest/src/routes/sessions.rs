@@ -37,7 +37,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     params(
         ("Idempotency-Key" = Option<String>, Header, description =
             "A unique key of your choice: requests with the same key take effect once"),
-        ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
+        ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body(content = CreateSessionRequest, description = "All fields are optional"),
     responses(
@@ -54,9 +54,8 @@ pub(crate) async fn create(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let key = headers::idempotency_key(head.headers())?;
-    let caller = head
-        .caller(&api)
-        .on_behalf_of(user(&head, body.value.user)?)?;
+    let user = user(body.value.user)?;
+    let caller = api.service().act_for(head.caller(&api), user).await?;
     let new = NewSession {
         id: optional::<SessionId>("sessionId", body.value.session_id)?,
         conf: body.value.conf.unwrap_or_default(),
@@ -225,11 +224,9 @@ fn application(record: &ServerRecord) -> Application {
     }
 }
 
-/// The user that a request names. The body has precedence over the header.
-pub(super) fn user(head: &Head, in_body: Option<String>) -> Result<Option<UserName>, Problem> {
-    let from_header = headers::user(head.headers())?;
-    let in_body = optional::<UserName>("user", in_body)?;
-    Ok(in_body.or(from_header))
+/// The field `user` of a body.
+pub(super) fn user(in_body: Option<String>) -> Result<Option<UserName>, Problem> {
+    optional("user", in_body)
 }
 
 fn optional<T: FromStr<Err = InvalidId>>(

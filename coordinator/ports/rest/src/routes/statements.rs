@@ -60,7 +60,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
         ("Idempotency-Key" = Option<String>, Header, description =
             "A unique key of your choice: requests with the same key take effect once"),
-        ("X-Libra-User" = Option<String>, Header, description = "The user who sends the request"),
+        ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
         ("X-Libra-Reuse" = Option<bool>, Header, description = "`false`: Spark runs the query, even if Libra has its result"),
         ("X-Libra-Client-Session" = Option<String>, Header, pattern = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", description =
             "A UUID that your program has chosen: its statements run in a Spark session of their own, instead of in the \
@@ -92,7 +92,8 @@ pub(crate) async fn submit(
     let (user, submission) = submission(&head, session, body)?;
     // The wait for the leader is limited from now on, not from the request's arrival, because the upload of a long
     // text may have taken seconds.
-    let caller = head.caller_from(&api, Instant::now()).on_behalf_of(user)?;
+    let caller = head.caller_from(&api, Instant::now());
+    let caller = api.service().act_for(caller, user).await?;
     let wait = head.limit_wait(wait);
     let submitting = api.service().submit_and_wait(&caller, submission, wait);
     let submitted = submitting.await?;
@@ -115,7 +116,7 @@ fn submission(
     let key = headers::idempotency_key(head.headers())?;
     let hash = key.as_ref().map(|_| body_hash(&body.parsed));
     let path = format!("/api/v1/sessions/{session}/statements");
-    let user = super::sessions::user(head, body.value.user.clone())?;
+    let user = super::sessions::user(body.value.user.clone())?;
     let submission = Submission {
         session,
         request: SubmitRequest {

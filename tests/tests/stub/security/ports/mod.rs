@@ -114,10 +114,10 @@ fn audit(node: &Libra) -> Result<Vec<Value>> {
 async fn check_actions_for_alice(node: &Libra, world: &World) -> Result<()> {
     world.act_for_alice().await?;
     for (what, who, for_whom) in [
-        ("session-created", "/administrator", "/user"),
-        ("statement", "/administrator", "/user"),
+        ("session-created", "/proxy", "/user"),
+        ("statement", "/proxy", "/user"),
         ("statement", "/cancelledBy", "/user"),
-        ("session-ended", "/user", "/change/user"),
+        ("session-ended", "/proxy", "/change/user"),
         ("result-read", "/user", "/owner"),
     ] {
         until_some(

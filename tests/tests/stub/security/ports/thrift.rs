@@ -16,8 +16,7 @@ pub(super) fn rows([session, operation]: &[Vec<u8>; 2]) -> Vec<Row> {
         right,
         request: Request::Thrift(method.to_owned(), identifier.to_vec()),
     };
-    let on_operation =
-        "GetOperationStatus GetResultSetMetadata FetchResults CancelOperation CloseOperation";
+    let on_operation = "GetOperationStatus GetQueryId GetResultSetMetadata FetchResults CancelOperation CloseOperation";
     let on_session = "GetInfo SetClientInfo ExecuteStatement GetTypeInfo GetCatalogs GetSchemas GetTables GetTableTypes \
                       GetColumns GetFunctions GetPrimaryKeys GetCrossReference CloseSession";
     let mut rows = vec![row("OpenSession", RUN, session)];

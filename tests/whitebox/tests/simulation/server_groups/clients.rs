@@ -156,7 +156,7 @@ impl<'a> Client<'a> {
                 let caller = inside
                     .service
                     .caller(Instant::now())
-                    .on_behalf_of(Some(user))?;
+                    .with_unchecked_name(Some(user));
                 Box::pin(inside.service.submit(&caller, submission)).await
             });
             Ok(JobId(submitted.await??.statement.record.job))

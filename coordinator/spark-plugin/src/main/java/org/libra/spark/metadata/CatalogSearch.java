@@ -42,6 +42,8 @@ final class CatalogSearch {
   /** An escaped character, or a wildcard. impyla sends {@code .*} in place of {@code %}. */
   private static final Pattern SPECIAL = Pattern.compile("\\\\(.)|[.][*]|[%_]");
 
+  private static final Pattern ALTERNATIVES = Pattern.compile("(?<!\\\\)[|]");
+
   record Schema(String catalog, String name) {
     String inSql() {
       return QuotingUtils.quoteIdentifier(catalog) + "." + QuotingUtils.quoteIdentifier(name);
@@ -69,11 +71,17 @@ final class CatalogSearch {
     sessionCatalog = session.sessionState().catalog();
   }
 
-  /** Returns whether a name matches a pattern of JDBC. Null and "" match all names. */
+  /**
+   * Returns whether a name matches a pattern of JDBC. Null and "" match all names. As in Spark's
+   * Thrift Server, {@code |} separates alternatives.
+   */
   static boolean matches(String pattern, String name) {
-    if (pattern == null || pattern.isEmpty()) {
-      return true;
-    }
+    return pattern == null
+        || pattern.isEmpty()
+        || ALTERNATIVES.splitAsStream(pattern).anyMatch(it -> matchesWhole(it, name));
+  }
+
+  private static boolean matchesWhole(String pattern, String name) {
     String wildcards =
         SPECIAL
             .matcher(pattern)
@@ -84,12 +92,19 @@ final class CatalogSearch {
   Set<String> catalogs() {
     Set<String> names = Catalogs.names(session);
     String wanted = listing.catalog();
-    // Spark's Thrift Server has no catalogs, so ODBC drivers invent the name SPARK.
-    if (wanted != null && !names.contains(wanted) && wanted.matches("|(?i)spark")) {
+    // Spark's Thrift Server has no catalogs, so clients send SPARK, hive, or the schema's name.
+    if (wanted != null
+        && names.stream().noneMatch(wanted::equalsIgnoreCase)
+        && (wanted.matches("|(?i)spark|hive") || isSchema(wanted))) {
       return Set.of(session.catalog().currentCatalog());
     }
     names.removeIf(name -> !matches(wanted, name));
     return names;
+  }
+
+  private boolean isSchema(String name) {
+    return CollectionConverters.asJava(sessionCatalog.listDatabases()).stream()
+        .anyMatch(name::equalsIgnoreCase);
   }
 
   List<Schema> schemas() throws AnalysisException {

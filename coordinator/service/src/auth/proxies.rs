@@ -1,0 +1,314 @@
+//! Lets a proxy or an administrator act for another user.
+//!
+//! **Invariant:** such a caller has the named user's role, groups, pools and limits. Of the credential it keeps only what
+//! restricts it: the expiry, the revocation, and the role `reader`. A proxy never acts for an administrator.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_config::{Proxy, ProxyHost};
+use libra_proto::registry::{ExternalGroups, GroupSource};
+use libra_proto::types::{BatchId, SessionId, UserName, sorted_names};
+use tokio::net::lookup_host;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use crate::auth::ldap::{self, Answer};
+use crate::auth::tokens::{is_active, is_built_in_user};
+use crate::caller::forbidden;
+use crate::{Caller, ErrorCode, Identity, Role, Service, ServiceError};
+
+/// For this long, a failed lookup is also the answer for equal ones, such as those that have waited for it.
+const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
+const DNS_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_CACHED: usize = 20_000;
+
+/// What a proxy may have created for a user.
+#[derive(Debug, Clone)]
+pub enum Created {
+    Batch(BatchId),
+    /// The UUID with which the session's id begins.
+    LivySession(SessionId),
+}
+
+/// The recent answers of LDAP and DNS.
+#[derive(Default)]
+pub(crate) struct Lookups {
+    /// The groups of a user; `None` if the directory has no such user.
+    groups: Cache<Option<Vec<String>>>,
+    addresses: Cache<Vec<IpAddr>>,
+}
+
+/// An answer, and until when it counts.
+type Cached<T> = Option<(Result<T, ServiceError>, Instant)>;
+
+#[derive(Default)]
+struct Cache<T>(parking_lot::Mutex<HashMap<String, Arc<Mutex<Cached<T>>>>>);
+
+impl<T: Clone> Cache<T> {
+    /// Runs `look_up` unless there is a recent answer. Callers with the same key share one lookup.
+    async fn get(
+        &self,
+        key: &str,
+        look_up: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let entry = {
+            let mut entries = self.0.lock();
+            if entries.len() >= MAX_CACHED {
+                entries.clear();
+            }
+            Arc::clone(entries.entry(key.to_owned()).or_default())
+        };
+        let mut cached = entry.lock().await;
+        if let Some((answer, _)) = cached.as_ref().filter(|it| Instant::now() < it.1) {
+            return answer.clone();
+        }
+        let answer = look_up.await;
+        let age = if answer.is_ok() {
+            ldap::MAX_ANSWER_AGE
+        } else {
+            MAX_FAILURE_AGE
+        };
+        *cached = Some((answer.clone(), Instant::now() + age));
+        answer
+    }
+}
+
+impl Service {
+    /// Returns the caller, acting for `user`. With `None`, or with the caller's own name, nothing changes. Without
+    /// authentication every name is believed.
+    ///
+    /// # Errors
+    /// When the caller may not act for this user or already acts for another one, the user is disabled or has left the
+    /// LDAP directory, or the directory does not answer.
+    pub async fn act_for(
+        &self,
+        caller: Caller,
+        user: Option<UserName>,
+    ) -> Result<Caller, ServiceError> {
+        let (Some(sender), Some(named)) = (caller.identity(), &user) else {
+            return Ok(caller.with_unchecked_name(user));
+        };
+        let user = self.user_named(named.as_str());
+        if user == sender.user.as_str() {
+            return Ok(caller);
+        }
+        if sender.proxy.is_some() {
+            return Err(forbidden(format!(
+                "the request names two users, `{}` and `{user}`",
+                sender.user
+            )));
+        }
+        let identity = Box::pin(self.identity_for(sender, &caller.client, &user)).await?;
+        Ok(caller.with_identity(Some(identity)))
+    }
+
+    /// Lets a proxy go on with what it has created for a user: Livy's clients name their user only at the creation. All
+    /// other callers stay as they are.
+    ///
+    /// # Errors
+    /// As [`Self::act_for`], and when there is no leader.
+    pub async fn act_for_owner(
+        &self,
+        caller: Caller,
+        created: Created,
+    ) -> Result<Caller, ServiceError> {
+        if caller
+            .identity()
+            .is_none_or(|it| self.proxy_of(it).is_none())
+        {
+            return Ok(caller);
+        }
+        self.catch_up(&caller).await?;
+        let proxy = caller.user().as_str();
+        let owner = self.view(|registry| match &created {
+            Created::Batch(id) => registry
+                .batch(*id)
+                .filter(|it| it.proxy == proxy)?
+                .user
+                .parse()
+                .ok(),
+            Created::LivySession(prefix) => {
+                let session = registry.sessions_after(Some(prefix)).next()?;
+                let creator = &session.client.as_ref()?.livy.as_ref()?.creator;
+                let is_own = session.session_id.starts_with(prefix.as_str()) && creator == proxy;
+                session.user.parse().ok().filter(|_| is_own)
+            }
+        });
+        self.act_for(caller, owner).await
+    }
+
+    /// The lists of a proxy. `None` for all others, also for administrators and viewers.
+    fn proxy_of(&self, sender: &Identity) -> Option<&Proxy> {
+        let proxy = self
+            .inner
+            .options
+            .config
+            .security
+            .proxies
+            .get(sender.user.as_str());
+        proxy.filter(|_| sender.role == Role::User && sender.proxy.is_none())
+    }
+
+    async fn identity_for(
+        &self,
+        sender: &Identity,
+        client: &str,
+        user: &str,
+    ) -> Result<Identity, ServiceError> {
+        let refusal =
+            |why: &str| forbidden(format!("`{}` cannot act as `{user}`: {why}", sender.user));
+        let proxy = self.proxy_of(sender);
+        match proxy {
+            None if sender.role != Role::Admin => {
+                return Err(refusal(
+                    "only an admin or an account in libra.security.proxies can name another user",
+                ));
+            }
+            Some(proxy) if !self.is_host_of(proxy, client).await => {
+                return Err(refusal(&format!(
+                    "its `hosts` in libra.security.proxies do not have {client}"
+                )));
+            }
+            _ => {}
+        }
+        let in_directory = self.groups_in_directory(user).await?;
+        let record = self
+            .view(|registry| registry.user(user).cloned())
+            .unwrap_or_default();
+        // Libra cannot ask an identity provider or a certificate, so their groups count as last seen.
+        let was_in_directory = record
+            .external
+            .as_ref()
+            .is_some_and(|it| it.source() == GroupSource::Ldap);
+        let last_seen = if was_in_directory {
+            &[]
+        } else {
+            record.external_groups()
+        };
+        let groups = sorted_names(
+            in_directory
+                .as_deref()
+                .unwrap_or(last_seen)
+                .iter()
+                .chain(&record.own_groups),
+        );
+        let role = if record.is_admin {
+            Role::Admin
+        } else {
+            self.role("", user, &groups)
+        };
+        if let Some(proxy) = proxy {
+            if !proxy.includes(user, &groups) {
+                return Err(refusal(
+                    "its `users` and `groups` in libra.security.proxies do not have this user",
+                ));
+            }
+            if role == Role::Admin
+                || self.role("", user, last_seen) == Role::Admin
+                || is_built_in_user(user)
+            {
+                return Err(refusal(
+                    "a proxy never acts for an administrator, or for a user of Libra itself",
+                ));
+            }
+        }
+        if record.is_disabled() {
+            return Err(ServiceError::new(
+                ErrorCode::UserDisabled,
+                format!("the user `{user}` is disabled"),
+            ));
+        }
+        if self.accepts_passwords()
+            && was_in_directory
+            && in_directory.is_none()
+            && !self.has_live_token(user)
+        {
+            return Err(refusal("this user is no longer in the LDAP directory"));
+        }
+        let identity = Identity {
+            user: user.parse().map_err(ServiceError::internal)?,
+            groups,
+            external: in_directory.map(|it| ExternalGroups::new(GroupSource::Ldap, &it)),
+            role,
+            token_id: String::new(),
+            proxy: Some(Arc::new(sender.clone())),
+            ..sender.clone()
+        };
+        if identity.external.is_some() {
+            self.inner.recent_uses.note(&identity);
+        }
+        Ok(identity)
+    }
+
+    /// Whether the user has a valid token that an administrator has created.
+    fn has_live_token(&self, user: &str) -> bool {
+        let now_ms = self.now_ms();
+        self.view(|registry| {
+            let mut tokens = registry
+                .tokens()
+                .filter(|it| it.user == user && !it.is_login);
+            tokens.any(|it| is_active(registry, it) && !it.has_ended(now_ms))
+        })
+    }
+
+    /// The user's groups in LDAP. `None` if there is no directory, or it has no such user.
+    async fn groups_in_directory(&self, user: &str) -> Result<Option<Vec<String>>, ServiceError> {
+        // A name that has kept its capitals is not the directory's.
+        if !self.accepts_passwords() || is_built_in_user(user) || user.contains(char::is_uppercase)
+        {
+            return Ok(None);
+        }
+        let look_up = async {
+            let config = &self.inner.options.config.security.ldap;
+            Ok(match ldap::ask(config, user, None, None).await? {
+                Answer::Groups(groups) => Some(groups),
+                Answer::NoSuchUser | Answer::WrongPassword => None,
+            })
+        };
+        self.inner.proxy_lookups.groups.get(user, look_up).await
+    }
+
+    /// Whether the proxy may connect from the address `client`.
+    async fn is_host_of(&self, proxy: &Proxy, client: &str) -> bool {
+        let Some(hosts) = &proxy.hosts else {
+            return true;
+        };
+        let Ok(address) = client
+            .parse::<SocketAddr>()
+            .map(|it| it.ip().to_canonical())
+        else {
+            return false;
+        };
+        for host in hosts {
+            let has_address = match host {
+                ProxyHost::Network(network) => network.contains(&address),
+                ProxyHost::Name(name) => {
+                    let found = self
+                        .inner
+                        .proxy_lookups
+                        .addresses
+                        .get(name, addresses_of(name));
+                    found.await.is_ok_and(|it| it.contains(&address))
+                }
+            };
+            if has_address {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, ServiceError> {
+    let found = timeout(DNS_TIMEOUT, lookup_host((name, 0))).await;
+    match found.unwrap_or_else(|late| Err(late.into())) {
+        Ok(addresses) => Ok(addresses.map(|it| it.ip().to_canonical()).collect()),
+        Err(error) => {
+            tracing::warn!(%error, "cannot resolve `{name}`, a host in libra.security.proxies");
+            Err(ServiceError::internal(error))
+        }
+    }
+}
