@@ -117,7 +117,7 @@ pub struct Statement {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "job-17")]
     pub reused_from: Option<String>,
-    /// Why this query cannot share its result with equal ones.
+    /// Why this query cannot share its result with equal ones, or in which hint or setting its last run differed.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "it reads no table")]
     pub not_reused: Option<String>,
@@ -288,7 +288,7 @@ impl Statement {
             writes: record.writes.clone(),
             reused: record.reused_from().map(|_| true),
             reused_from: None,
-            not_reused: record.reuse_refusal().map(str::to_owned),
+            not_reused: record.why_not_reused().map(str::to_owned),
             error: record.error.as_ref().map(Error::of),
             result: None,
         }

@@ -42,12 +42,14 @@ pub enum ClientCommand {
 
 const SQL_EXIT_CODES: &str = "\
 Exit codes:
-  0    all statements succeeded, and their results were written completely
-  1    a statement or a request failed, or the output cannot be written
+  0    all statements succeeded
+  1    a statement failed or was refused, and has written nothing; or the result of a query cannot be written
   2    wrong arguments
-  5    a result is incomplete: it was cut at libra.results.max-rows or max-bytes
-  130  interrupted with Ctrl-C; the running statement is cancelled
-After an error, the remaining statements are not run.
+  4    a statement may have written: it failed with `written: unknown`, or its end is not known. Look before you repeat it
+  5    a statement ran to its end, but its result is incomplete: it was cut at libra.results.max-rows or max-bytes, or
+       the rows that a write has returned are lost
+  130  interrupted with Ctrl-C; the running statement is cancelled, unless it is too late
+After an error, the remaining statements are not run. The earlier ones keep their effects.
 
 On a terminal, long tables open in $PAGER (or less); PAGER= turns this off.";
 

@@ -58,6 +58,39 @@ pub(crate) enum CallError {
     },
 }
 
+impl CallError {
+    /// Whether the same call may succeed later.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self {
+            Self::Connection { .. } => true,
+            Self::Refused { status, .. } => StatusCode::from_u16(*status).is_ok_and(is_transient),
+            Self::Unreachable { .. } | Self::InvalidResponse { .. } => false,
+        }
+    }
+
+    /// Whether the attempt that has failed in this way certainly had no effect.
+    fn is_without_effect(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } => true,
+            Self::Connection { source, .. } => source.is_connect(),
+            Self::Refused {
+                status: 503,
+                problem,
+            } => problem.as_ref().is_some_and(|it| it.outcome.is_none()),
+            Self::Refused { status, .. } => *status < 500,
+            Self::InvalidResponse { .. } => false,
+        }
+    }
+}
+
+/// The error of a call that changes something.
+#[derive(Debug)]
+pub(crate) struct ChangeError {
+    pub(crate) error: CallError,
+    /// Whether one of the attempts may have taken effect.
+    pub(crate) is_outcome_unknown: bool,
+}
+
 /// A client of one coordinator.
 pub(crate) struct Calls {
     http: reqwest::Client,
@@ -135,15 +168,33 @@ impl Calls {
         on_refused: OnRefused,
         request: impl Fn() -> RequestBuilder,
     ) -> Result<T, CallError> {
-        let response = self.send(action, on_refused, &request).await?;
-        let mut text = response.text().await;
-        if text.is_err() {
-            // The coordinator has handled the request, but the connection broke during the response.
-            let response = self.send(action, OnRefused::Retry, &request).await?;
-            text = response.text().await;
-        }
-        let text = text.map_err(|source| CallError::Connection { action, source })?;
-        serde_json::from_str(&text).map_err(|source| CallError::InvalidResponse { action, source })
+        let answer = self.change(action, on_refused, request).await;
+        answer.map_err(|it| it.error)
+    }
+
+    /// Like [`Self::json`], and the error says whether the request may have taken effect.
+    pub(crate) async fn change<T: DeserializeOwned>(
+        &self,
+        action: &'static str,
+        on_refused: OnRefused,
+        request: impl Fn() -> RequestBuilder,
+    ) -> Result<T, ChangeError> {
+        let response = self.attempts(action, on_refused, &request).await?;
+        let body = async {
+            let mut text = response.text().await;
+            if text.is_err() {
+                // The coordinator has handled the request, but the connection broke during the response.
+                let response = self.send(action, OnRefused::Retry, &request).await?;
+                text = response.text().await;
+            }
+            let text = text.map_err(|source| CallError::Connection { action, source })?;
+            serde_json::from_str(&text)
+                .map_err(|source| CallError::InvalidResponse { action, source })
+        };
+        body.await.map_err(|error| ChangeError {
+            error,
+            is_outcome_unknown: true,
+        })
     }
 
     /// Sends a request, and retries it after transient errors.
@@ -153,33 +204,39 @@ impl Calls {
         on_refused: OnRefused,
         request: impl Fn() -> RequestBuilder,
     ) -> Result<Response, CallError> {
-        let mut on_refused = on_refused;
+        let response = self.attempts(action, on_refused, request).await;
+        response.map_err(|it| it.error)
+    }
+
+    async fn attempts(
+        &self,
+        action: &'static str,
+        mut on_refused: OnRefused,
+        request: impl Fn() -> RequestBuilder,
+    ) -> Result<Response, ChangeError> {
         let mut first_error: Option<Instant> = None;
+        let mut is_outcome_unknown = false;
         loop {
-            let sent = request().send().await;
+            let (pause, error) = match request().send().await {
+                Ok(response) if response.status().is_success() => return Ok(response),
+                Ok(response) => (retry_after(&response), refused(response).await),
+                Err(source) if source.is_connect() && matches!(on_refused, OnRefused::Fail) => {
+                    let (url, cause) = (self.base.clone(), innermost(&source));
+                    (RETRY_DELAY, CallError::Unreachable { url, cause })
+                }
+                // The coordinator may have handled the request before the connection broke. Only a retry can tell.
+                Err(source) => (RETRY_DELAY, CallError::Connection { action, source }),
+            };
+            is_outcome_unknown |= !error.is_without_effect();
             // The time counts from the first error, because an upload can take long before it fails.
             let failing_since = first_error.get_or_insert_with(Instant::now);
-            let may_retry = failing_since.elapsed() < RETRY_TIMEOUT;
-            let pause = match sent {
-                Ok(response) if response.status().is_success() => return Ok(response),
-                Ok(response) if is_transient(response.status()) && may_retry => {
-                    on_refused = OnRefused::Retry;
-                    retry_after(&response)
-                }
-                Ok(response) => return Err(refused(response).await),
-                Err(source) if source.is_connect() && matches!(on_refused, OnRefused::Fail) => {
-                    return Err(CallError::Unreachable {
-                        url: self.base.clone(),
-                        cause: innermost(&source),
-                    });
-                }
-                Err(_) if may_retry => {
-                    // The coordinator may have handled the request before the connection broke. Only a retry can tell.
-                    on_refused = OnRefused::Retry;
-                    RETRY_DELAY
-                }
-                Err(source) => return Err(CallError::Connection { action, source }),
-            };
+            if !error.is_transient() || failing_since.elapsed() >= RETRY_TIMEOUT {
+                return Err(ChangeError {
+                    error,
+                    is_outcome_unknown,
+                });
+            }
+            on_refused = OnRefused::Retry;
             tokio::time::sleep(pause).await;
         }
     }
@@ -266,6 +323,25 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(answer, 7);
+    }
+
+    #[tokio::test]
+    async fn a_refusal_after_a_lost_answer_leaves_the_outcome_unknown() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        for loses_answer in [false, true] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            tokio::spawn(async move {
+                if loses_answer {
+                    listener.accept().await.unwrap().0.readable().await.unwrap();
+                }
+                axum::serve(listener, Router::new()).await
+            });
+            let calls = Calls::new(&url, &Credential::default(), "test", None).unwrap();
+            let request = || calls.request(Method::POST, "/");
+            let answer = calls.change::<u32>("testing", OnRefused::Fail, request);
+            assert_eq!(answer.await.unwrap_err().is_outcome_unknown, loses_answer);
+        }
     }
 
     #[test]

@@ -5,8 +5,9 @@
 //! | 0 | success, or stopped on request |
 //! | 1 | failed while running; `libra health`: the coordinator is unhealthy |
 //! | 2 | wrong arguments or configuration |
-//! | 3, 4 | `libra admin`: no node could be reached; timed out |
-//! | 5 | `libra sql`: a result is incomplete, because it exceeds a limit of the cluster |
+//! | 3 | `libra admin`: no node could be reached |
+//! | 4 | the outcome is unknown: `libra admin` has timed out, or a statement of `libra sql` may have written |
+//! | 5 | `libra sql`: a statement has succeeded, but its result is incomplete |
 //! | 130 | `libra sql` was interrupted |
 //! | 70 | the disk failed: the node stopped at once, before it could acknowledge data that is not stored |
 //!

@@ -4,21 +4,18 @@
 //! **Invariant:** a text without secrets stays as it is.
 
 mod names;
+mod statement;
 mod text;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use crate::events::{BatchAccepted, Event, ServerGroupChanged, event};
-use crate::registry::{BatchProgram, QueryContext, StatementError, StatementRecord};
+use crate::registry::{BatchProgram, StatementRecord};
+use statement::StatementSecrets;
 
 pub use names::{add_pattern, check_pattern, is_secret};
-pub use text::redact;
-
-/// The text that replaces a secret. Spark uses the same one.
-pub const REDACTED: &str = "*********(redacted)";
+pub use text::{REDACTED, redact};
 
 /// Returns the value of the setting `name`, with its secrets replaced.
 pub fn redact_setting<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
@@ -90,13 +87,27 @@ pub fn redact_event(event: &Event) -> Cow<'_, Event> {
     }
 }
 
-/// Returns the statement with the secrets in its text, its description, its parameters and its error replaced.
+/// Returns the statement with its secrets replaced: in its text, description and parameters, and where Spark repeats them,
+/// which is in the error and in the names of the result's columns.
 pub fn redact_statement(record: &StatementRecord) -> Cow<'_, StatementRecord> {
-    let code = changed(&record.code);
+    let mut secrets = StatementSecrets::default();
+    let code = secrets.hide_in_code(&record.code);
+    let parameters = secrets.hide_in_parameters(&record.parameters, &record.code);
     let description = record.description.as_deref().and_then(changed);
-    let parameters = changed_parameters(&record.parameters);
-    let error = record.error.as_ref().and_then(changed_error);
-    if code.is_none() && description.is_none() && parameters.is_none() && error.is_none() {
+    let error = record
+        .error
+        .as_ref()
+        .and_then(|it| secrets.hide_in_error(it));
+    let schema = record
+        .result
+        .as_ref()
+        .and_then(|it| secrets.hide_in_schema(&it.schema));
+    if code.is_none()
+        && description.is_none()
+        && parameters.is_none()
+        && error.is_none()
+        && schema.is_none()
+    {
         return Cow::Borrowed(record);
     }
     let mut shown = record.clone();
@@ -104,6 +115,9 @@ pub fn redact_statement(record: &StatementRecord) -> Cow<'_, StatementRecord> {
     shown.description = description.or(shown.description);
     shown.parameters = parameters.unwrap_or(shown.parameters);
     shown.error = error.or(shown.error);
+    if let Some((result, schema)) = shown.result.as_mut().zip(schema) {
+        result.schema = schema.into();
+    }
     Cow::Owned(shown)
 }
 
@@ -115,55 +129,14 @@ fn changed(text: &str) -> Option<String> {
     }
 }
 
-fn changed_error(error: &StatementError) -> Option<StatementError> {
-    let hidden = |text: &String| redact(text).into_owned();
-    let context = |context: &QueryContext| QueryContext {
-        fragment: hidden(&context.fragment),
-        summary: hidden(&context.summary),
-        ..context.clone()
-    };
-    let parameters = error.message_parameters.iter();
-    let parameters = parameters.map(|(name, value)| (name.clone(), hidden(value)));
-    let shown = StatementError {
-        message: hidden(&error.message),
-        query_context: error.query_context.iter().map(context).collect(),
-        message_parameters: parameters.collect(),
-        ..error.clone()
-    };
-    (shown != *error).then_some(shown)
-}
-
-/// Returns a statement's parameters, a JSON object or list, with their secrets replaced; `None` if they have no
-/// secrets. If a parameter has the name of a secret, its whole value is replaced.
-fn changed_parameters(parameters: &str) -> Option<String> {
-    let Ok(values @ Value::Object(_)) = serde_json::from_str(parameters) else {
-        return changed(parameters);
-    };
-    let shown = redact_json(&values);
-    (shown != values).then(|| shown.to_string())
-}
-
-fn redact_json(value: &Value) -> Value {
-    match value {
-        Value::String(text) => redact(text).into(),
-        Value::Array(items) => items.iter().map(redact_json).collect(),
-        Value::Object(fields) => fields
-            .iter()
-            .map(|(name, value)| {
-                if is_secret(name) {
-                    (name, REDACTED.into())
-                } else {
-                    (name, redact_json(value))
-                }
-            })
-            .collect(),
-        _ => value.clone(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::registry::{QueryContext, ResultManifest, StatementError};
+    use crate::spark::{DataType, data_type};
 
     #[test]
     fn settings_are_shown_without_their_secrets() {
@@ -256,5 +229,98 @@ mod tests {
             shown.contains("spark.x.password=") && shown.contains("7"),
             "{shown}"
         );
+    }
+
+    fn schema(names: &[&str], inner: Option<&DataType>) -> DataType {
+        let field = |name: &&str| data_type::StructField {
+            name: (*name).to_owned(),
+            data_type: inner.map(DataType::to_nested).unwrap_or_default(),
+            ..data_type::StructField::default()
+        };
+        let fields = names.iter().map(field).collect();
+        DataType {
+            kind: Some(data_type::Kind::Struct(data_type::Struct { fields })),
+        }
+    }
+
+    /// `X1` is the secret. The last text is what Spark makes of it.
+    #[test]
+    fn a_secret_is_hidden_where_spark_repeats_it() {
+        let url = "jdbc:postgresql://db/x?user=u&password=X1";
+        for (code, parameters, repeated) in [
+            ("SELECT length(?)", json!([url]), &*format!("length({url})")),
+            ("SELECT :password", json!({"password": "X1"}), "X1"),
+            (
+                "SELECT upper(:pwd)",
+                json!({"pwd": "a'X1!"}),
+                "upper(a\\'X1!)",
+            ),
+            (
+                "SELECT :token",
+                json!({"token": {"type": "STRING", "value": "X1"}}),
+                "X1",
+            ),
+            (
+                "SELECT ?, password = ?",
+                json!([1, "X1"]),
+                "(password = X1)",
+            ),
+            (
+                "SELECT password = :p",
+                json!({"p": "X1"}),
+                "(password = X1)",
+            ),
+            ("SELECT password = 'X1'", Value::Null, "(password = X1)"),
+            (
+                "SELECT url",
+                Value::Null,
+                &format!("variablereference(url='{url}')"),
+            ),
+            // In the JSON text of these lists, escapes stand between the name and the value.
+            ("SELECT ?", json!(["password:\n'X1'"]), "X1"),
+            ("SELECT ?", json!(["Authorization: Bearer\tX1"]), "X1"),
+            ("SELECT ?", json!(["a\npwd=X1"]), "X1"),
+        ] {
+            let nested = schema(&[repeated], None);
+            let record = StatementRecord {
+                code: code.to_owned(),
+                parameters: parameters.to_string(),
+                result: Some(ResultManifest {
+                    schema: schema(&[repeated, "harmless"], Some(&nested)).encode_to_vec(),
+                    ..ResultManifest::default()
+                }),
+                error: Some(StatementError {
+                    message: format!("The value {repeated} cannot be cast"),
+                    ..StatementError::default()
+                }),
+                ..StatementRecord::default()
+            };
+            let shown = redact_statement(&record);
+            let stored = String::from_utf8_lossy(&shown.encode_to_vec()).into_owned();
+            assert!(!stored.contains("X1"), "{code}: {stored}");
+            assert!(
+                stored.contains("harmless") && stored.contains(" cannot be cast"),
+                "{stored}"
+            );
+            assert!(serde_json::from_str::<Value>(&shown.parameters).is_ok());
+        }
+    }
+
+    #[test]
+    fn names_of_columns_are_hidden_only_in_a_statement_with_secrets() {
+        for (code, is_hidden) in [
+            ("SELECT count(1), token", false),
+            ("SELECT '${my.token}'", true),
+        ] {
+            let record = StatementRecord {
+                code: code.to_owned(),
+                result: Some(ResultManifest {
+                    schema: schema(&["count(1)", "token"], None).encode_to_vec(),
+                    ..ResultManifest::default()
+                }),
+                ..StatementRecord::default()
+            };
+            assert_eq!(*redact_statement(&record) != record, is_hidden, "{code}");
+        }
     }
 }

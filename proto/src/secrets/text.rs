@@ -8,9 +8,11 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::REDACTED;
 use super::names::is_secret;
 use crate::sql::{BEFORE_STATEMENTS, Kind, is_one_of, next_token};
+
+/// The text that replaces a secret. Spark uses the same one.
+pub const REDACTED: &str = "*********(redacted)";
 
 const QUOTES: [char; 3] = ['\'', '"', '`'];
 /// Maximum combined length of the user name and the password in a URL, in bytes.
@@ -41,7 +43,8 @@ struct NameContext {
     in_list: bool,
 }
 
-fn secrets_in(text: &str) -> Vec<Range<usize>> {
+/// The byte ranges of the secrets in a text.
+pub(super) fn secrets_in(text: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     let mut before = 0..0;
     let mut list_ends = 0;

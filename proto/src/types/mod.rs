@@ -1,6 +1,7 @@
 //! Ids, addresses, the tables of allowed state transitions, and Libra's own error classes.
 
 mod address;
+mod agents;
 mod change;
 mod demand;
 mod error_class;

@@ -9,7 +9,8 @@ use crate::registry::{Reuse, ReuseReport, StatementRecord};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReuseRequest {
-    /// Hash of the text, the parameters and the limits of the result.
+    /// Hash of the text without comments and hints, the parameters and the limits of the result. If the text has hints, a
+    /// dash and the hash of the text with them follow.
     pub query: String,
     /// False if the query must run in any case.
     pub may_skip: bool,
@@ -40,6 +41,13 @@ impl StatementRecord {
     /// Why the query takes no part in reuse.
     pub fn reuse_refusal(&self) -> Option<&str> {
         Some(self.reuse.as_ref()?.refusal.as_str()).filter(|it| !it.is_empty())
+    }
+
+    /// Why the query got no earlier result, if that is known.
+    pub fn why_not_reused(&self) -> Option<&str> {
+        let difference = self.reuse.as_ref()?.difference.as_str();
+        self.reuse_refusal()
+            .or(Some(difference).filter(|it| !it.is_empty()))
     }
 
     /// The statement whose result this one has got.

@@ -1,8 +1,10 @@
 //! Finds the statement, batch or session that was created with an Idempotency-Key.
 //!
 //! An agent sends no key, so Libra derives one from its call. The agent may mean the same call again later, so such a key
-//! is released: ten minutes after its statement has ended, or at once if that has certainly written nothing.
+//! is released: ten minutes after its statement has ended, at once if that has written nothing, or when the agent has got
+//! the outcome and its user has gone on to another write.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use libra_proto::registry::{BatchRecord, StatementRecord, StatementSource};
@@ -47,13 +49,25 @@ impl Registry {
         match self.statement_with_key(key) {
             Some(it) => {
                 !it.state().has_ended()
-                    || is_recent(it.completed_at_ms) && !it.has_written_nothing()
+                    || is_recent(it.completed_at_ms)
+                        && !it.has_written_nothing()
+                        && !self.has_write_after_answer(it)
             }
             None => {
                 let past = self.index.past_keys.get(&PastKey::of(key, &[]).key_hash);
                 past.is_some_and(|(ended_at_ms, _)| is_recent(*ended_at_ms))
             }
         }
+    }
+
+    /// A node only knows that it has sent an answer. The user's next write shows that the agent no longer waits for it.
+    fn has_write_after_answer(&self, statement: &StatementRecord) -> bool {
+        let after = JobId(statement.answered_after_job);
+        let mut later = self
+            .records
+            .statements
+            .range((Bound::Excluded(after), Bound::Unbounded));
+        after.0 != 0 && later.any(|(_, it)| it.user == statement.user && it.can_write())
     }
 
     /// Frees a key for a new statement. Returns the statement that has lost it, if the registry still has that.

@@ -97,6 +97,11 @@ impl Registry {
         self.records.last_job != 0
     }
 
+    /// The id of the statement that was accepted last; number 0 if there is none.
+    pub fn last_job(&self) -> JobId {
+        JobId(self.records.last_job)
+    }
+
     /// All issued tokens by id, including expired and revoked ones.
     pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
         self.records.tokens.values()

@@ -22,6 +22,7 @@ mod reuse;
 mod rights;
 mod runaways;
 mod server_groups;
+mod silence;
 mod skeleton;
 mod spark_conformance;
 mod sql;

@@ -1,6 +1,7 @@
 //! Tests of coordinators as processes, with the stub in place of Spark.
 
 mod admin_cli;
+mod agents;
 mod black_box;
 mod cluster;
 mod dev;

@@ -1,13 +1,17 @@
 //! `libra sql` with a stub instead of Spark: exit codes for scripts, and the interactive prompt.
 
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-use libra_tests::harness::{Libra, State, Terminal, libra, libra_binary, until_some};
+use libra_tests::harness::{Libra, State, Terminal, libra, libra_binary, until, until_some};
 use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -53,6 +57,86 @@ async fn a_result_that_was_cut_is_no_success() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_exit_code_says_whether_a_statement_may_be_repeated() -> Result<()> {
+    let (spark, coordinator) = start().await?;
+    let url = coordinator.api.base();
+    let run = async |options: &[&str], code: &str| {
+        libra(&[&["sql", "--url", url, "-e", code], options].concat()).await
+    };
+    let insert = |directive: &str| format!("/* stub: {directive} */ INSERT INTO t VALUES (1)");
+    run(&[], &insert("writes=1")).await?.expect(0)?;
+    run(&[], "/* stub: error=DIVIDE_BY_ZERO */ SELECT 1")
+        .await?
+        .expect(1)?;
+    run(&["--pool", "none"], &insert("writes=1"))
+        .await?
+        .expect(1)?;
+
+    let admin = format!("127.0.0.1:{}", coordinator.grpc());
+    libra(&[
+        "admin",
+        "--endpoint",
+        &admin,
+        "pools",
+        "pause",
+        "low-priority",
+    ])
+    .await?
+    .expect(0)?;
+    let never_started = run(
+        &["--pool", "low-priority", "--timeout", "1"],
+        &insert("writes=1"),
+    )
+    .await?
+    .expect(1)?;
+    assert!(
+        never_started.err.contains("(written: no)"),
+        "{never_started:?}"
+    );
+
+    let hangs = insert("writes=1 hang");
+    let lose_spark = async {
+        until("Spark to have the statement", TIME_LIMIT, || async {
+            Ok(spark.executions().iter().any(|it| it.code == hangs))
+        })
+        .await?;
+        spark.restart_driver();
+        anyhow::Ok(())
+    };
+    let (lost, ()) = tokio::try_join!(run(&[], &hangs), lose_spark)?;
+    assert!(lost.expect(4)?.err.contains("(written: unknown)"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_write_that_succeeded_never_has_exit_code_1() -> Result<()> {
+    let (_spark, coordinator) = start().await?;
+    for (directive, wanted) in [("writes=1", 0), ("rows=1", 5)] {
+        let code = format!("/* stub: {directive} */ MERGE INTO t");
+        let mut command = Command::new(libra_binary()?);
+        command.args([
+            "sql",
+            "--url",
+            coordinator.api.base(),
+            "--format",
+            "json",
+            "-e",
+            &code,
+        ]);
+        command
+            .stdout(std::fs::File::create("/dev/full")?)
+            .stderr(Stdio::piped());
+        let ended = command.spawn()?.wait_with_output().await?;
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert!(
+            ended.status.code() == Some(wanted) && said.contains("has succeeded"),
+            "{ended:?}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn rows_are_printed_before_the_statement_ends() -> Result<()> {
     let (_spark, coordinator) = start().await?;
     let url = coordinator.api.base();
@@ -73,6 +157,68 @@ async fn rows_are_printed_before_the_statement_ends() -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Starts a proxy that closes a connection when a response has been silent for 1.5 s. Returns its URL, and how often it has.
+async fn impatient_proxy(coordinator: &Libra) -> Result<(String, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}", listener.local_addr()?);
+    let address = coordinator.api.base().replace("http://", "");
+    let cuts = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&cuts);
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let (address, counter) = (address.clone(), Arc::clone(&counter));
+            tokio::spawn(async move {
+                let mut server = TcpStream::connect(address).await?;
+                let ((mut requests, mut to_client), (mut responses, mut to_server)) =
+                    (client.split(), server.split());
+                let respond = async {
+                    let mut buffer = [0; 4096];
+                    while let Ok(read) =
+                        timeout(Duration::from_millis(1_500), responses.read(&mut buffer)).await
+                    {
+                        match read? {
+                            0 => return Ok(()),
+                            length => to_client.write_all(&buffer[..length]).await?,
+                        }
+                    }
+                    counter.fetch_add(1, Ordering::Relaxed);
+                    anyhow::Ok(())
+                };
+                tokio::select! {
+                    _ = tokio::io::copy(&mut requests, &mut to_server) => Ok(()),
+                    ended = respond => ended,
+                }
+            });
+        }
+    });
+    Ok((url, cuts))
+}
+
+#[tokio::test]
+async fn a_silent_download_that_is_cut_goes_on_without_a_gap() -> Result<()> {
+    let (_spark, coordinator) = start().await?;
+    let output = async |url: &str, format: &str, delay_ms: u32| {
+        let code = format!("/* stub: rows=3 batch_rows=1 batch_delay_ms={delay_ms} */ SELECT 1");
+        let mut command = Command::new(libra_binary()?);
+        command.args(["sql", "--url", url, "--format", format, "-e", &code]);
+        let ended = timeout(TIME_LIMIT, command.kill_on_drop(true).output()).await??;
+        assert!(
+            ended.status.success(),
+            "{format}: {}",
+            String::from_utf8_lossy(&ended.stderr)
+        );
+        anyhow::Ok(ended.stdout)
+    };
+    let check = async |format| {
+        let (proxy, cuts) = impatient_proxy(&coordinator).await?;
+        let wanted = output(coordinator.api.base(), format, 0).await?;
+        assert_eq!(output(&proxy, format, 2_500).await?, wanted, "{format}");
+        assert!(cuts.load(Ordering::Relaxed) > 0, "{format}");
+        anyhow::Ok(())
+    };
+    tokio::try_join!(check("csv"), check("table"), check("arrow")).map(drop)
 }
 
 #[tokio::test]

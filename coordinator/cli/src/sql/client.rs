@@ -8,7 +8,7 @@ use libra_api::{PoolList, ResultPage, Statement, SubmitRequest, running_summary}
 use reqwest::{Method, Response, header};
 use uuid::Uuid;
 
-use crate::calls::{CallError, Calls, OnRefused};
+use crate::calls::{CallError, Calls, ChangeError, OnRefused};
 use crate::credential::Credential;
 use crate::now_ms;
 
@@ -70,7 +70,7 @@ impl Client {
         &self,
         body: &SubmitRequest,
         wait: u32,
-    ) -> Result<Statement, CallError> {
+    ) -> Result<Statement, ChangeError> {
         let (name, client) = match &self.session {
             Session::Named(name) => (name.as_str(), None),
             Session::Own { client, .. } => ("default", Some(client.to_string())),
@@ -87,7 +87,7 @@ impl Client {
         };
         let statement: Statement = self
             .calls
-            .json("submitting", OnRefused::Fail, request)
+            .change("submitting", OnRefused::Fail, request)
             .await?;
         if let Session::Own { client, id } = &self.session
             // The id of a private session begins with the client's id. Older coordinators ignore the header

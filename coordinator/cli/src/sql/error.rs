@@ -1,9 +1,10 @@
 //! Why `libra sql` ended.
 
-use libra_api::Statement;
+use libra_api::{Statement, Written};
+use libra_proto::registry;
 use thiserror::Error;
 
-use crate::calls::CallError;
+use crate::calls::{CallError, ChangeError};
 use crate::output::json_name;
 use crate::token::TokenError;
 
@@ -11,11 +12,27 @@ use crate::token::TokenError;
 pub(super) enum SqlError {
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("{}", failure_text(statement))]
+    #[error("{}", written(statement).appended_to(&failure_text(statement)))]
     Failed {
         /// The statement as the coordinator shows it.
         statement: Box<Statement>,
     },
+    /// The command has lost contact with a statement that was, or may have been, accepted.
+    #[error(
+        "the outcome is unknown: {statement} may still run, or may have succeeded. Look before you repeat it"
+    )]
+    EndUnknown {
+        /// Its id, if that is known.
+        statement: String,
+        source: CallError,
+    },
+    /// The result of a statement that has written is incomplete.
+    #[error("{job} has succeeded, so do not repeat it. Only its result is incomplete")]
+    OutputOfWrite { job: String, source: Box<Self> },
+    #[error(
+        "the output is incomplete: {job} has run again after the first rows, and has other rows now"
+    )]
+    ResultChanged { job: String },
     #[error("cannot write the result")]
     Output(#[source] std::io::Error),
     #[error("cannot read {from}")]
@@ -48,6 +65,35 @@ pub(super) enum SqlError {
     /// The user pressed Ctrl-C while the result was being written.
     #[error("interrupted; the result of {job} was not written completely")]
     OutputInterrupted { job: String },
+}
+
+impl SqlError {
+    /// Converts the error of a call that would have told how `job` ends.
+    pub(super) fn end_unknown(job: &str) -> impl Fn(CallError) -> Self {
+        move |source| Self::EndUnknown {
+            statement: job.to_owned(),
+            source,
+        }
+    }
+}
+
+impl From<ChangeError> for SqlError {
+    fn from(failed: ChangeError) -> Self {
+        if failed.is_outcome_unknown {
+            Self::end_unknown("the statement")(failed.error)
+        } else {
+            Self::Call(failed.error)
+        }
+    }
+}
+
+fn written(statement: &Statement) -> registry::Written {
+    match statement.written {
+        None => registry::Written::Unspecified,
+        Some(Written::Yes) => registry::Written::Yes,
+        Some(Written::No) => registry::Written::No,
+        Some(Written::Unknown) => registry::Written::Unknown,
+    }
 }
 
 fn failure_text(statement: &Statement) -> String {

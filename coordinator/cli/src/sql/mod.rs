@@ -1,14 +1,13 @@
 //! `libra sql`: sends statements to a coordinator and writes their results to standard output.
 //!
-//! Exit codes: 0 all statements succeeded and their results were written completely; 1 a statement or a request
-//! failed, or the output cannot be written; 2 wrong arguments; 5 a result was cut at a limit of the cluster; 130
-//! interrupted (the statement is cancelled). After an error, the remaining statements are not run.
+//! `SQL_EXIT_CODES` in `arguments.rs` lists the exit codes. After an error, the remaining statements are not run.
 //!
 //! **Invariant:** the command only uses the REST API. Each submit request has an Idempotency-Key, so a retry never
-//! runs a statement twice.
+//! runs a statement twice. The exit code is 1 only if the last statement has written nothing.
 
 mod cell;
 mod client;
+mod download;
 mod error;
 mod expanded;
 mod layout;
@@ -22,13 +21,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use libra_api::{Statement, SubmitRequest};
+use libra_api::{Statement, SubmitRequest, Written};
 use libra_proto::admin::StatementState;
 use libra_proto::sql::split;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::arguments::{Format, SqlArguments};
-use super::calls::CallError;
 use super::output::{json_name, waits_for};
 use super::report::Failure;
 use super::{EXIT_FAILED, EXIT_USAGE, tell};
@@ -36,7 +34,9 @@ use client::{Client, POLL_SECONDS, Session};
 use error::SqlError;
 use output::ResultStream;
 
-/// Exit code: a result was cut at a limit.
+/// Exit code: the statement may have written, or its end is not known. `libra admin` uses it in the same sense.
+const EXIT_OUTCOME_UNKNOWN: u8 = 4;
+/// Exit code: the statement has succeeded, but its result is incomplete.
 const EXIT_INCOMPLETE: u8 = 5;
 /// Exit code after Ctrl-C, as in shells: 128 + SIGINT.
 const EXIT_INTERRUPTED: u8 = 130;
@@ -60,7 +60,13 @@ fn exit_code(error: &SqlError) -> u8 {
         SqlError::Abandoned | SqlError::Interrupted { .. } | SqlError::OutputInterrupted { .. } => {
             EXIT_INTERRUPTED
         }
-        SqlError::Truncated { .. } => EXIT_INCOMPLETE,
+        SqlError::Truncated { .. } | SqlError::OutputOfWrite { .. } => EXIT_INCOMPLETE,
+        SqlError::EndUnknown { .. } => EXIT_OUTCOME_UNKNOWN,
+        SqlError::Failed { statement } => match statement.written {
+            None | Some(Written::No) => EXIT_FAILED,
+            Some(Written::Unknown) => EXIT_OUTCOME_UNKNOWN,
+            Some(Written::Yes) => EXIT_INCOMPLETE,
+        },
         SqlError::ArrowOnTerminal
         | SqlError::Unquoted { .. }
         | SqlError::FileAsText { .. }
@@ -158,10 +164,19 @@ async fn run_each(
 ) -> Result<(), SqlError> {
     for (n, code) in statements.iter().enumerate() {
         let result = run_one(client, arguments, code).await;
-        let left = statements.len() - n - 1;
-        if result.is_err() && left > 0 {
+        if result.is_err() && statements.len() > 1 {
+            let earlier = if n > 0 {
+                "; the earlier ones have succeeded"
+            } else {
+                ""
+            };
+            let later = if n + 1 < statements.len() {
+                "; the remaining ones were not run"
+            } else {
+                ""
+            };
             tell(&format!(
-                "libra: stopped at statement {} of {}: the remaining ones were not run",
+                "libra: stopped at statement {} of {}{earlier}{later}",
                 n + 1,
                 statements.len()
             ));
@@ -186,45 +201,49 @@ async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Resul
                 return Ok((ended, None));
             }
             // Rows are written while the statement runs.
-            let written = match arguments.format {
+            let output = match arguments.format {
                 Format::Table => write_table(client, submitted, arguments.expanded).await,
-                format => output::write(client, format, &job, false).await.map(drop),
+                format => output::write(client, format, &job, false).await,
             };
-            let ended = wait_for_end(client, &job, client.poll(&job).await?).await?;
-            let is_truncated = ended.result.as_ref().is_some_and(|result| result.truncated);
-            let written = match written {
-                Ok(()) => Some(is_truncated),
-                // Coordinators of older versions cannot stream, so the result is read in pages later.
-                Err(SqlError::Call(CallError::Refused { status: 406, .. })) => None,
-                Err(error) if ended.state == StatementState::Succeeded => return Err(error),
-                Err(_) => None,
-            };
-            Ok((ended, written))
+            if let Err(error @ SqlError::EndUnknown { .. }) = output {
+                return Err(error);
+            }
+            let latest = client
+                .poll(&job)
+                .await
+                .map_err(SqlError::end_unknown(&job))?;
+            Ok((wait_for_end(client, &job, latest).await?, Some(output)))
         },
     );
-    let (statement, written) = ended.await?;
+    let (statement, output) = ended.await?;
     if statement.state != StatementState::Succeeded {
         let statement = Box::new(statement);
         return Err(SqlError::Failed { statement });
     }
     let job = statement.job_id.clone();
-    let rows = statement
-        .result
-        .as_ref()
-        .map_or(0, |result| result.row_count);
-    let writing = async {
-        match written {
-            Some(truncated) => Ok(truncated),
-            None => {
-                let expanded = arguments.expanded;
-                output::write(client, arguments.format, &job, expanded).await
-            }
+    let result = statement.result.as_ref();
+    let (rows, truncated) = result.map_or((0, false), |it| (it.row_count, it.truncated));
+    let output = match output {
+        Some(output) => output,
+        None => tokio::select! {
+            output = output::write(client, arguments.format, &job, arguments.expanded) => output,
+            () = interrupts.next() => return Err(SqlError::OutputInterrupted { job }),
+        },
+    };
+    match output {
+        Ok(()) => {}
+        Err(error) if statement.written.is_none() => return Err(error),
+        // A scheduler would repeat the write after any other exit code.
+        Err(error) if rows == 0 => tell(&format!(
+            "libra: {job} has succeeded, and has no rows. Ignored: {error}"
+        )),
+        Err(error) => {
+            return Err(SqlError::OutputOfWrite {
+                job,
+                source: Box::new(error),
+            });
         }
-    };
-    let truncated = tokio::select! {
-        written = writing => written?,
-        () = interrupts.next() => return Err(SqlError::OutputInterrupted { job }),
-    };
+    }
     if arguments.format == Format::Table {
         tell(&table::footer(&statement));
     }
@@ -287,7 +306,7 @@ async fn run<T>(
         }
     }
     let statement = tokio::select! {
-        statement = client.cancel(&job) => statement?,
+        statement = client.cancel(&job) => statement.map_err(SqlError::end_unknown(&job))?,
         () = interrupts.next() => return Err(SqlError::Abandoned),
     };
     Err(match statement.state {
@@ -342,7 +361,7 @@ async fn wait_for_end(
             None
         };
         progress.show(&statement, others.as_deref());
-        statement = client.poll(job).await?;
+        statement = client.poll(job).await.map_err(SqlError::end_unknown(job))?;
     }
     Ok(statement)
 }

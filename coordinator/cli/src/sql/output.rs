@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use libra_api::{Column, ResultPage, Rows};
-use reqwest::Response;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tokio::time::timeout;
 
 use super::client::Client;
+use super::download::{Download, READING};
 use super::error::SqlError;
 use super::layout::{Layout, View, is_single_text};
 use super::sink::{Sink, Written};
@@ -25,18 +25,14 @@ const LINES_BELOW: usize = 3;
 const WIDTH_ROWS: usize = 1_000;
 /// If no row arrives for this long, the rows received so far determine the widths of the columns.
 const WIDTH_TIMEOUT: Duration = Duration::from_millis(100);
-const READING: &str = "reading the result";
 
-/// Whether the result was cut at a limit.
-pub(super) type Truncated = bool;
-
-/// Writes the result of a statement. Returns whether it is truncated.
+/// Writes the result of a statement.
 pub(super) async fn write(
     client: &Client,
     format: Format,
     job: &str,
     expanded: bool,
-) -> Result<Truncated, SqlError> {
+) -> Result<(), SqlError> {
     match format {
         Format::Table => write_table(client, job, expanded).await,
         Format::Json => write_json(client, job).await,
@@ -62,11 +58,10 @@ fn height(text: &str, is_complete: bool) -> usize {
     }
 }
 
-async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<Truncated, SqlError> {
+async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<(), SqlError> {
     let mut page = client.page(job, 0, PAGE_ROWS).await?;
-    let truncated = page.truncated;
     if page.schema.is_empty() {
-        return Ok(truncated);
+        return Ok(());
     }
     let is_complete = page.next.is_none();
     let mut layout = Layout::new(&page.schema, &page.rows, is_complete, view(expanded));
@@ -74,20 +69,19 @@ async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<Trunc
     let mut sink = Sink::for_table(height(&text, is_complete));
     loop {
         if sink.write(text.as_bytes()).await? == Written::ReaderLeft {
-            return Ok(truncated);
+            return Ok(());
         }
         let Some(next) = page.next else { break };
         page = client.page(job, next, PAGE_ROWS).await?;
         text = layout.rows(&page.rows);
     }
     sink.write(layout.foot().as_bytes()).await?;
-    sink.end()?;
-    Ok(truncated)
+    sink.end()
 }
 
 /// Streams the result of a running statement, as lines of JSON.
-pub(super) struct ResultStream {
-    response: Response,
+pub(super) struct ResultStream<'a> {
+    download: Download<'a>,
     /// Received bytes of an incomplete line.
     rest: Vec<u8>,
     /// The first lines: the columns, then the rows that arrived together with the columns. Empty if the result has no
@@ -95,12 +89,11 @@ pub(super) struct ResultStream {
     first: String,
 }
 
-impl ResultStream {
+impl<'a> ResultStream<'a> {
     /// Requests the result of a statement, and waits for the first rows.
-    pub(super) async fn begin(client: &Client, job: &str) -> Result<Self, SqlError> {
-        let response = client.download(job, "application/x-ndjson").await?;
+    pub(super) async fn begin(client: &'a Client, job: &'a str) -> Result<Self, SqlError> {
         let mut stream = Self {
-            response,
+            download: Download::new(client, job, "application/x-ndjson"),
             rest: Vec::new(),
             first: String::new(),
         };
@@ -115,11 +108,7 @@ impl ResultStream {
                 let lines = self.rest.drain(..=end).collect::<Vec<_>>();
                 return Ok(Some(String::from_utf8_lossy(&lines).into_owned()));
             }
-            let chunk = self.response.chunk().await;
-            match chunk.map_err(|source| CallError::Connection {
-                action: READING,
-                source,
-            })? {
+            match self.download.chunk().await? {
                 Some(chunk) => self.rest.extend_from_slice(&chunk),
                 None => return Ok(None),
             }
@@ -180,7 +169,7 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, SqlError> {
     Ok(parsed.map_err(|source| CallError::InvalidResponse { action, source })?)
 }
 
-async fn write_json(client: &Client, job: &str) -> Result<Truncated, SqlError> {
+async fn write_json(client: &Client, job: &str) -> Result<(), SqlError> {
     let mut page = client.page(job, 0, PAGE_ROWS).await?;
     let schema =
         serde_json::to_string(&page.schema).map_err(|source| CallError::InvalidResponse {
@@ -199,8 +188,7 @@ async fn write_json(client: &Client, job: &str) -> Result<Truncated, SqlError> {
         page = client.page(job, next, PAGE_ROWS).await?;
     }
     sink.write(b"\n]}\n").await?;
-    sink.end()?;
-    Ok(truncated)
+    sink.end()
 }
 
 /// Formats the rows of a page as JSON, one row per line. The values are copied unchanged from the response.
@@ -215,21 +203,13 @@ fn json_rows(page: &ResultPage, separator: &mut &str) -> String {
     text
 }
 
-async fn download(client: &Client, job: &str, accept: &'static str) -> Result<Truncated, SqlError> {
-    let action = READING;
+async fn download(client: &Client, job: &str, accept: &'static str) -> Result<(), SqlError> {
     let mut sink = Sink::stdout();
-    let mut response = client.download(job, accept).await?;
-    while let Some(chunk) = response
-        .chunk()
-        .await
-        .map_err(|source| CallError::Connection { action, source })?
-    {
+    let mut download = Download::new(client, job, accept);
+    while let Some(chunk) = download.chunk().await? {
         sink.write(&chunk).await?;
     }
-    sink.end()?;
-    // The CSV and Arrow formats cannot mark a result as truncated, so read that from the statement.
-    let statement = client.poll(job).await?;
-    Ok(statement.result.is_some_and(|result| result.truncated))
+    sink.end()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use arrow_ipc::writer::StreamWriter;
 use arrow_schema::Schema;
 use bytes::Bytes;
 use libra_proto::registry::{NodeRecord, NodeState, ResultManifest, StatementState};
+use libra_proto::secrets::redact_statement;
 use libra_proto::spark::DataType;
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_storage::{Column, ReadError, ResultReader, render};
@@ -35,10 +36,25 @@ pub struct ResultSummary {
 impl StatementSnapshot {
     /// Returns the columns and the size of the result; `None` unless the statement has succeeded.
     pub fn result_summary(&self) -> Result<Option<ResultSummary>, ServiceError> {
+        self.summary_of(self.record.result.as_ref())
+    }
+
+    /// Like [`Self::result_summary`], for those who do not get the rows: names of columns that may show a secret are hidden.
+    pub fn redacted_result_summary(&self) -> Result<Option<ResultSummary>, ServiceError> {
+        if self.record.result.is_none() {
+            return self.summary_of(None);
+        }
+        self.summary_of(redact_statement(&self.record).result.as_ref())
+    }
+
+    fn summary_of(
+        &self,
+        manifest: Option<&ResultManifest>,
+    ) -> Result<Option<ResultSummary>, ServiceError> {
         if !self.has_result() {
             return Ok(None);
         }
-        let Some(manifest) = &self.record.result else {
+        let Some(manifest) = manifest else {
             return Ok(Some(ResultSummary {
                 schema: Vec::new(),
                 row_count: 0,

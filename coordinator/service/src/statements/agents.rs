@@ -2,13 +2,17 @@
 //!
 //! **Invariant:** no statement leaves state in its session, because all conversations of a user share that session.
 
+use std::time::Duration;
+
+use futures::future::BoxFuture;
 use libra_api::SubmitRequest;
 use libra_config::McpMode;
-use libra_proto::registry::StatementSource;
-use libra_proto::sql::{may_add_to_session, only_reads};
+use libra_proto::registry::{NoteAnswer, StatementSource, command};
+use libra_proto::sql::{can_write, may_add_to_session};
 use libra_proto::types::{JobId, MCP_LEVEL};
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::caller::forbidden;
@@ -22,6 +26,8 @@ use crate::{
 pub const LIST_TABLES: &str = "SHOW JDBC METADATA ";
 /// Agents forget their statements, so each read has a timeout.
 const READ_TIMEOUT_SECONDS: f64 = 600.0;
+/// How long the record of an answer waits for a leader.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the configuration of an agent says. Its model cannot change this.
 #[derive(Debug, Clone)]
@@ -42,8 +48,8 @@ pub enum AgentWork {
         sql: String,
         parameters: Option<Value>,
     },
-    /// An equal call gets the first statement, until 10 minutes after its end. `again` names that statement, and so makes
-    /// this another call.
+    /// An equal call gets the first statement, while it may be a retry: see `idempotency.rs` of the registry. `again` names
+    /// that statement, and so makes this another call.
     Execute {
         sql: String,
         parameters: Option<Value>,
@@ -88,7 +94,7 @@ impl AgentWork {
                 sql,
                 parameters,
                 again,
-            } if !only_reads(sql) => {
+            } if can_write(sql) => {
                 let text = sql.trim().trim_end_matches(';').trim_end();
                 let parameters = parameters
                     .as_ref()
@@ -207,6 +213,32 @@ impl Service {
             return Err(ServiceError::unknown_statement(job, None).hidden());
         }
         Ok(statement)
+    }
+
+    /// Prepares the record that an agent has got the outcome of its write. Call this before the answer is sent, and run the
+    /// future afterwards. `None` if there is nothing to record.
+    ///
+    /// If the record fails, an equal call still counts as a retry.
+    pub fn answer_receipt(
+        &self,
+        caller: &Caller,
+        statement: &StatementSnapshot,
+    ) -> Option<BoxFuture<'static, ()>> {
+        if !statement.record.awaits_answer() || statement.record.user != caller.user.as_str() {
+            return None;
+        }
+        let note = NoteAnswer {
+            job: statement.record.job,
+            after_job: self.view(Registry::last_job).0,
+        };
+        let (service, caller) = (self.clone(), caller.clone());
+        Some(Box::pin(async move {
+            let caller = caller.with_leader_deadline(Instant::now() + RECEIPT_TIMEOUT);
+            let noted = service.propose(&caller, command::Kind::NoteAnswer(note));
+            if let Err(error) = noted.await {
+                tracing::debug!(%error, job = note.job, "the answer to an agent is not recorded");
+            }
+        }))
     }
 }
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use libra_api::SubmitRequest;
 use libra_proto::registry::{Reuse, StatementRecord, StatementSource, StatementState};
-use libra_proto::sql::{is_query, may_name_table};
+use libra_proto::sql::{Kind, is_query, may_name_table, next_token};
 use libra_proto::types::JobId;
-use serde_json::json;
-use xxhash_rust::xxh3::xxh3_128;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use crate::{Caller, Service, ServiceError};
 
@@ -44,13 +44,9 @@ impl Service {
             reuse.refusal = "the request has switched reuse off".to_owned();
         } else if may_name_table(&request.code) {
             let limits = &self.config().results;
-            let query = json!([
-                request.code,
-                request.parameters,
-                limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX)),
-                limits.max_bytes
-            ]);
-            reuse.query = format!("{:032x}", xxh3_128(query.to_string().as_bytes()));
+            let max_rows = limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX));
+            let context = json!([request.parameters, max_rows, limits.max_bytes]);
+            reuse.query = query_hash(&request.code, &context);
         } else {
             reuse.refusal = "it reads no table".to_owned();
         }
@@ -78,7 +74,7 @@ impl Service {
                 summary.queries += 1;
                 summary.reused += u64::from(query.reused_from().is_some());
                 summary.saved_core_ms += query.usage.unwrap_or_default().saved_core_ms;
-                if let Some(reason) = query.reuse_refusal() {
+                if let Some(reason) = query.why_not_reused() {
                     *refusals.entry(reason.to_owned()).or_default() += 1;
                 }
             }
@@ -89,10 +85,80 @@ impl Service {
     }
 }
 
+/// See [`libra_proto::types::ReuseRequest::query`]. A comment counts as white space. That is safe even where Spark reads
+/// the text in another way, because the result key also has Spark's plan.
+fn query_hash(sql: &str, context: &Value) -> String {
+    let (mut plain, mut hinted) = (String::new(), String::new());
+    let (mut at, mut last_end, mut is_in_hint) = (0, 0, false);
+    while let Some(token) = next_token(sql, at) {
+        at = token.end;
+        if token.kind == (Kind::Comment { closed: true }) {
+            continue;
+        }
+        let add = |text: &mut String| {
+            if token.start > last_end && !text.is_empty() {
+                text.push(' ');
+            }
+            text.push_str(&sql[token.start..token.end]);
+        };
+        is_in_hint |= token.kind == Kind::HintStart;
+        add(&mut hinted);
+        if !is_in_hint {
+            add(&mut plain);
+        }
+        is_in_hint &= token.kind != Kind::HintEnd;
+        last_end = token.end;
+    }
+    let hash = |text: &str| {
+        let hash = Sha256::digest(json!([text, context]).to_string());
+        format!(
+            "{:032x}",
+            hash.first_chunk().map_or(0, |it| u128::from_be_bytes(*it))
+        )
+    };
+    if hinted == plain {
+        hash(&plain)
+    } else {
+        format!("{}-{}", hash(&plain), hash(&hinted))
+    }
+}
+
 impl Caller {
     /// The statement whose result `statement` has got, if the caller may see it.
     pub fn visible_source(&self, statement: &StatementRecord) -> Option<JobId> {
         let user = &statement.reuse.as_ref()?.source_user;
         statement.reused_from().filter(|_| self.sees(user))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn comments_do_not_count_but_hints_and_strings_do() {
+        let hash = |sql| query_hash(sql, &Value::Null);
+        let plain = hash("SELECT a, '-- b' FROM t");
+        for sql in [
+            "-- Metabase:: userID: 7\nSELECT a, '-- b' FROM t",
+            "SELECT/* it's /* nested */ */a,\n  '-- b' FROM t -- end",
+        ] {
+            assert_eq!(hash(sql), plain, "{sql}");
+        }
+        for sql in [
+            "SELECT a, '-- c' FROM t",
+            "SELECT a, '--  b' FROM t",
+            "SELECT a, '-- b' FROM t/**/u",
+            "SELECT a, '-- b' FROM t /* open",
+        ] {
+            assert!(!hash(sql).starts_with(&plain), "{sql}");
+        }
+        let hinted = [
+            "SELECT /*+ COALESCE(1) */ a, '-- b' FROM t",
+            "SELECT /*+ COALESCE(2) */ a, '-- b' FROM t",
+        ]
+        .map(hash);
+        assert_ne!(hinted[0], hinted[1]);
+        assert!(hinted.iter().all(|it| it.starts_with(&format!("{plain}-"))));
     }
 }

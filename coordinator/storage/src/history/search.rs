@@ -1,11 +1,12 @@
 //! Searches the history.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::JobId;
 use rusqlite::types::Value;
-use rusqlite::{Connection, params_from_iter};
+use rusqlite::{Connection, params, params_from_iter};
 
 use super::filter::StatementFilter;
 use super::index::{self, TableUser};
@@ -21,6 +22,8 @@ const MAX_READ_WITHOUT_INDEX: i64 = 2_000;
 const NO_LIMIT: i64 = -1;
 /// Number of letters in each entry of the text index.
 const GROUP_LETTERS: usize = 3;
+/// If more entries begin with a short text, it is frequent, and the search reads the statements without the index.
+const MAX_GROUPS: usize = 2_000;
 
 /// A search for ended statements in the history.
 #[derive(Debug, Clone, Default)]
@@ -139,14 +142,36 @@ impl History {
     }
 }
 
-/// The query for the text index. `None` if the text is too short for it.
-fn text_query(text: &str) -> Option<String> {
+/// The query for the text index. `None` if the index would not help.
+///
+/// The index has groups of three letters. A text of that length or more needs all its groups. A shorter one needs any
+/// group that begins with it.
+fn text_query(connection: &Connection, text: &str) -> rusqlite::Result<Option<String>> {
+    let quoted = |group: String| format!("\"{}\"", group.replace('"', "\"\""));
     let letters: Vec<char> = text.chars().collect();
-    let groups = letters.windows(GROUP_LETTERS).map(|group| {
-        let group: String = group.iter().collect();
-        format!("\"{}\"", group.replace('"', "\"\""))
-    });
-    (letters.len() >= GROUP_LETTERS).then(|| groups.collect::<Vec<_>>().join(" AND "))
+    if letters.is_empty() {
+        return Ok(None);
+    }
+    if letters.len() >= GROUP_LETTERS {
+        let groups = letters.windows(GROUP_LETTERS).map(String::from_iter);
+        return Ok(Some(groups.map(quoted).collect::<Vec<_>>().join(" AND ")));
+    }
+    let mut query = connection
+        .prepare_cached("SELECT term FROM trigrams WHERE term >= ?1 AND term <= ?2 LIMIT ?3")?;
+    // A phrase without a group matches nothing.
+    let mut groups = vec![quoted(String::new())];
+    // SQLite stores some lower-case letters, such as the micro sign, as the lower case of their capital.
+    let through_capital = letters
+        .iter()
+        .flat_map(|it| it.to_uppercase())
+        .flat_map(char::to_lowercase);
+    for first in BTreeSet::from([text.to_lowercase(), through_capital.collect()]) {
+        let last = format!("{first}{0}{0}", char::MAX);
+        for group in query.query_map(params![first, last, MAX_GROUPS], |row| row.get(0))? {
+            groups.push(quoted(group?));
+        }
+    }
+    Ok((groups.len() <= MAX_GROUPS).then(|| groups.join(" OR ")))
 }
 
 /// The clauses FROM and WHERE of a query, and the values for their placeholders.
@@ -195,7 +220,7 @@ impl Search {
         if is_complete {
             return Ok(page);
         }
-        let selection = self.selection(connection, text_query(&self.filter.text))?;
+        let selection = self.selection(connection, text_query(connection, &self.filter.text)?)?;
         Ok(self.collect(connection, selection, NO_LIMIT)?.0)
     }
 

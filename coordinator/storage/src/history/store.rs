@@ -38,6 +38,8 @@ const TABLES: &str = "
     CREATE VIRTUAL TABLE texts USING fts5 (
         text, content='', contentless_delete=1, tokenize='trigram', detail='none');
     PRAGMA user_version = 1;";
+/// A view of the entries of the text index. It stores nothing.
+const TRIGRAMS: &str = "CREATE VIRTUAL TABLE IF NOT EXISTS trigrams USING fts5vocab (texts, row)";
 
 /// The history's file cannot be read or written.
 #[derive(Debug, Error)]
@@ -295,6 +297,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
         VERSION => {}
         newer => return Err(HistoryError::Newer(newer)),
     }
+    connection.execute_batch(TRIGRAMS)?;
     connection.execute_batch(sums::TABLES)?;
     connection.execute_batch(batch_table::TABLES)?;
     index::open(&connection)?;
@@ -348,7 +351,8 @@ fn insert(
     let mut add = transaction.prepare_cached("INSERT INTO records VALUES (?1, ?2)")?;
     add.execute(params![statement.job, record.encode_to_vec()])?;
     let description = record.description.as_deref().unwrap_or_default();
-    let text = format!("{}\n{description}", record.code);
+    // With the last two characters, each letter of the text begins a trigram. Short searches rely on that.
+    let text = format!("{}\n{description}\n\n", record.code);
     let mut add = transaction.prepare_cached("INSERT INTO texts (rowid, text) VALUES (?1, ?2)")?;
     add.execute(params![statement.job, text])?;
     Ok(true)

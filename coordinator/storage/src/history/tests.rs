@@ -117,6 +117,37 @@ async fn statements_are_found_by_all_that_a_filter_has() {
 }
 
 #[tokio::test]
+async fn a_search_for_one_or_two_letters_reads_only_statements_that_have_them() {
+    let all = (1..=2_100).map(|job| {
+        let code = ["SELECT 'Qx\"'", "SELECT '5 µs', z"].get(job as usize - 1);
+        let mut statement = statement(job, "ann", code.unwrap_or(&"SELECT 1"));
+        statement.description = (job == 3).then(|| "Ü".to_owned());
+        statement
+    });
+    let kept = TestHistory::with(all).await;
+    // A search that reads all statements fails at this one.
+    let damage = "UPDATE records SET record = x'ff' WHERE job = 4";
+    let damaged = kept.history.change(|it| Ok(it.execute(damage, [])?));
+    assert_eq!(damaged.await.unwrap(), 1);
+    for (text, expected) in [
+        ("q", &[1][..]),
+        ("qX", &[1]),
+        ("\"", &[1]),
+        ("z", &[2]),
+        ("µs", &[2]),
+        ("ü", &[3]),
+        ("xq", &[]),
+        ("#", &[]),
+    ] {
+        assert_eq!(
+            kept.jobs(|f| f.text = text.into()).await,
+            expected,
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn pages_follow_each_other_without_a_gap() {
     let all = (1..=5_000).map(|job| {
         let code = if job % 1_000 == 7 {

@@ -3,8 +3,8 @@
 
 use libra_proto::registry::{
     Attend, ClientConnection, ClientSession, CreateSession, FailSession, Forwarded, LostState,
-    MoveCursor, Rejection, RejectionCode, SessionRecord, StatementRecord, StatementState, Submit,
-    TouchSession, UpdateOperation,
+    MoveCursor, NoteAnswer, Rejection, RejectionCode, SessionRecord, StatementRecord,
+    StatementState, Submit, TouchSession, UpdateOperation,
 };
 use libra_proto::types::THRIFT_LEVEL;
 use libra_proto::types::{ErrorClass, JobId};
@@ -170,6 +170,17 @@ impl Step<'_> {
                 .update_statement(job, |it| it.cursor = command.next);
         }
         Ok(done(is_expected))
+    }
+
+    pub(super) fn note_answer(&mut self, command: &NoteAnswer) -> Outcome {
+        let job = JobId(command.job);
+        let is_first = self.statement(job)?.awaits_answer();
+        if is_first {
+            let after_job = command.after_job.max(command.job);
+            self.registry
+                .update_statement(job, |it| it.answered_after_job = after_job);
+        }
+        Ok(done(is_first))
     }
 
     /// Returns the state that a client may have lost with its previous connection; `None` if nothing was lost. The loss

@@ -246,6 +246,7 @@ impl Step<'_> {
             Kind::RecordUsage(command) => self.record_usage(command),
             Kind::ChangeGrants(command) => self.change_grants(command),
             Kind::NoteSessionState(command) => self.note_session_state(command),
+            Kind::NoteAnswer(command) => self.note_answer(command),
             Kind::SubmitBatch(command) => self.submit_batch(command),
             Kind::LaunchBatch(command) => self.launch_batch(command),
             Kind::AdmitDriver(command) => self.admit_driver(command),

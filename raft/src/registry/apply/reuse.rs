@@ -64,6 +64,7 @@ impl Step<'_> {
         self.update_reuse(job, |reuse| {
             if reuse.refusal.is_empty() {
                 reuse.key.clone_from(&report.key);
+                reuse.difference.clone_from(&report.difference);
                 reuse.refusal.clone_from(&report.refusal);
             }
         });

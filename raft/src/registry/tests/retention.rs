@@ -148,6 +148,55 @@ fn ended_sessions_go_after_their_last_statement_and_keep_their_epochs_taken() {
 }
 
 #[test]
+fn a_derived_key_is_released_by_its_users_next_write_after_the_answer() {
+    let call = |bench: &mut Bench, operation| {
+        let submit = Submit {
+            idempotency_key: "k".to_owned(),
+            source: StatementSource::Mcp.into(),
+            code: "DROP TABLE t".to_owned(),
+            ..submit_to("a", "default", operation)
+        };
+        bench.submitted(Kind::Submit(submit)).statement.unwrap().job
+    };
+    let answer = |after_job| Kind::NoteAnswer(NoteAnswer { job: 1, after_job });
+    let unknown = Kind::Finish(Finish {
+        error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+        ..finish(1, 1, StatementState::Failed)
+    });
+    let succeeded = ends(1, StatementState::Succeeded);
+    // Statement 2 is the other one.
+    for (end, answered_after, is_own, is_write, runs_again) in [
+        (&succeeded, Some(1), true, true, true),
+        (&succeeded, None, true, true, false),
+        (&succeeded, Some(2), true, true, false),
+        (&succeeded, Some(1), false, true, false),
+        (&succeeded, Some(1), true, false, false),
+        (&unknown, Some(1), true, true, false),
+    ] {
+        let mut bench = Bench::with_open_session(2);
+        call(&mut bench, "op-1");
+        assert!(!bench.changed(answer(1)), "it has no outcome yet");
+        bench.done(end.clone());
+        let mut other = submit_to("a", "default", "op-2");
+        other.code = if is_write { "DROP TABLE u" } else { "SET a=b" }.to_owned();
+        if !is_own {
+            other.user = "somebody else".to_owned();
+        }
+        bench.submitted(Kind::Submit(other));
+        if let Some(after_job) = answered_after {
+            bench.done(answer(after_job));
+        }
+        let wanted = if runs_again { 3 } else { 1 };
+        assert_eq!(
+            call(&mut bench, "op-3"),
+            wanted,
+            "{answered_after:?} {is_own} {is_write}"
+        );
+        assert_eq!(call(&mut bench, "op-4"), wanted, "a retry of the new run");
+    }
+}
+
+#[test]
 fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
     let call = |bench: &mut Bench, operation| {
         let submit = Submit {

@@ -15,7 +15,17 @@ async fn real_the_tools_of_two_agents_cut_page_refuse_and_write_once() -> Result
     run_with_rights(
         node,
         SCRIPT,
-        &["rights", "cuts", "errors", "repeats", "limits"],
+        &[
+            "rights",
+            "cuts",
+            "long_texts",
+            "arguments",
+            "secrets",
+            "errors",
+            "repeats",
+            "meant_repeats",
+            "limits",
+        ],
     )
     .await
     .map(drop)

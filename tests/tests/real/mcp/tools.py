@@ -1,12 +1,14 @@
 """What the tools answer. The arguments after those of `../rights/users.py` name the cases."""
 
+import json
 import re
 import sys
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import DENIED, call, mcp, rest, tool  # noqa: E402
+from users import DENIED, REST, TOKENS, add_user, call, mcp, rest, tool  # noqa: E402
 
 ENDLESS = "SELECT max(xxhash64(id)) FROM range(0, 1000000000000, 1, 1)"
 
@@ -60,6 +62,40 @@ def cuts():
     expect(values, '\n9007199254740993,NULL,1.50,"[""2026-01-02""]"')
 
 
+def long_texts():
+    plan = expect(tool("admin", "query", sql="EXPLAIN SELECT id % 7, count(*) FROM many GROUP BY 1"), "one text", "ReadSchema")
+    assert "[cut" not in plan and "offset" not in plan
+    literal = "x" * 40000
+    expect(tool("admin", "execute", sql=f"CREATE VIEW wordy AS SELECT '{literal}' AS a"), "succeeded")
+    first = expect(tool("admin", "query", sql="SHOW CREATE TABLE wordy"), "characters 1 to", "For more")
+    second = expect(tool("admin", "result", jobId=job_of(first), offset=re.search(r"offset (\d+)", first)[1]), "one text")
+    assert f"'{literal}' AS a" in "".join(it.split("\n", 1)[1] for it in (first, second))
+    expect(tool("admin", "query", sql="DESCRIBE EXTENDED wordy"), "cut at 7000 characters: SHOW CREATE TABLE")
+
+
+def arguments():
+    for rows in ("2", 2.0):
+        expect(tool("bob", "query", sql="FROM range(3)", rows=rows, sessionId="of n8n"), "rows 1 to 2 of 3")
+    answer = mcp("bob", "tools/call", {"name": "query", "arguments": {"sql": "SELECT 1", "limit": 1}})
+    expect(answer["content"][0]["text"], "Unknown arguments were ignored: limit.")
+    expect(tool("admin", "execute", sql="DROP TABLE many", dryRun=True), "dryRun", "allowed")
+    assert rest("admin")("SELECT count(*) FROM many") == [(12000,)]
+
+
+def secrets():
+    add_user("auditor", "--role viewer")
+    for sql, parameters in [
+        ("SELECT length(?)", ["jdbc:postgresql://db/x?user=u&password=hunter2"]),
+        ("SELECT :password, named_struct(:password, 1)", {"password": "hunter2"}),
+        ("SELECT int(:password) FROM range(1)", {"password": "hunter2"}),
+    ]:
+        own = call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql, "parameters": parameters})
+        assert "hunter2" in str(own.get("result")) or own["error"]["errorClass"] == "CAST_INVALID_INPUT", own
+        for path in (f"statements/{own['jobId']}", "statements?limit=1"):
+            seen = str(call("auditor", "GET", path))
+            assert own["jobId"] in seen and "hunter2" not in seen, seen
+
+
 def errors():
     expect(tool("bob", "query", sql="SELECT idd FROM range(1)"), "UNRESOLVED_COLUMN", "`id`", "line 1 pos 7")
     expect(tool("bob", "query", sql="SELECT 1 +"), "PARSE_SYNTAX_ERROR", "line 1, pos")
@@ -80,10 +116,34 @@ def repeats():
     for name in ("query", "execute"):
         expect(tool("admin", name, sql=count), "n bigint\n2")
     assert "not run again" not in expect(tool("bob", "execute", **insert), "has written nothing")
-    fails = "BEGIN INSERT INTO once VALUES (1); INSERT INTO once SELECT int(1 DIV id) FROM range(1); END"
-    expect(tool("admin", "execute", sql=fails), "may have changed data")
-    expect(tool("admin", "execute", sql=fails), "not run again", "DIVIDE_BY_ZERO")
+    for _ in range(2):
+        failed = tool("admin", "execute", sql="INSERT INTO once SELECT int(1 DIV id) FROM range(1)")
+        assert expect(failed, "(written: no)", "DIVIDE_BY_ZERO").startswith("job-")
     expect(tool("admin", "execute", sql="DROP TABLE once"), "succeeded")
+
+
+def meant_repeats():
+    def runs(sql):
+        assert expect(tool("admin", "execute", sql=sql), "succeeded").startswith("job-")
+
+    expect(tool("admin", "execute", sql="CREATE TABLE later.t (id INT) USING parquet"), "SCHEMA_NOT_FOUND", "has written nothing")
+    rest("admin")("CREATE SCHEMA later")
+    for sql in ("CREATE TABLE later.t (id INT) USING parquet", "DROP TABLE later.t", "CREATE TABLE later.t (id INT) USING parquet"):
+        runs(sql)
+    for sql in ("GRANT SELECT ON later.t TO bob", "REVOKE SELECT ON later.t FROM bob", "GRANT SELECT ON later.t TO bob"):
+        runs(sql)
+    assert rest("bob")("TABLE later.t") == []
+
+    # The connection ends before the answer. So the equal call is a retry, in spite of the write between the two.
+    slow = "INSERT INTO later.t SELECT 1 FROM range(1) WHERE reflect('java.lang.Thread', 'sleep', 2000L) = 'null'"
+    message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "execute", "arguments": {"sql": slow}}}
+    headers = {"Authorization": f"Bearer {TOKENS['admin']}", "Content-Type": "application/json", "Accept": "text/event-stream"}
+    with urllib.request.urlopen(urllib.request.Request(f"{REST}/mcp", json.dumps(message).encode(), headers)) as events:
+        job = job_of(events.readline().decode())
+    assert call("admin", "GET", f"statements/{job}?wait=50")["state"] == "succeeded"
+    runs("INSERT INTO later.t VALUES (2)")
+    expect(tool("admin", "execute", sql=slow), "not run again", f"{job} succeeded")
+    assert sorted(rest("bob")("TABLE later.t")) == [(1,), (2,)]
 
 
 def limits():

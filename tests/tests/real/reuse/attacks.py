@@ -149,6 +149,57 @@ def views_variables_parameters_and_settings_count():
     run("RESET spark.sql.session.timeZone")
 
 
+def comments_labels_and_unused_variables_do_not_count():
+    sql = "SELECT id + 5 AS n, '-- a' FROM one"
+    is_new(f"-- Metabase:: userID: 1\n{sql}", [[6, "-- a"]], "alice")
+    for setting in ("libra.tags = b", "libra.pool = default", "viewer = 2", "hivevar:other = 2"):
+        run(f"SET {setting}", "bob")
+    run("DECLARE unused = 2", "bob")
+    assert run(f"/* userID: 2 */ {sql} -- end", "bob")["reused"]
+    is_new(sql.replace("-- a", "-- b"), [[6, "-- b"]], "bob")
+    # Spark replaces variables before it reads the comments.
+    for value in (1, 2):
+        run(f"SET viewer = {value}", "bob")
+        is_new("SELECT ${viewer} + id FROM one", [[value + 1]], "bob")
+        run(f"SET viewer = `*/ + {value} /*`", "bob")
+        is_new("SELECT id /* ${viewer} */ FROM one", [[value + 1]], "bob")
+    run("RESET", "bob")
+
+
+def hints_and_other_settings_count_and_are_named():
+    sql = "SELECT id + 6 FROM one"
+    run(sql)
+    for hint in ("COALESCE(1)", "UNKNOWN"):
+        assert "other hints" in run(sql.replace("SELECT", f"SELECT /*+ {hint} */"))["notReused"]
+    sql = "SELECT id + 7 FROM one"
+    run(sql)
+    run("SET parquet.filter.stats.enabled = false", "bob")
+    assert "another value of parquet.filter.stats.enabled" in run(sql, "bob")["notReused"]
+    hit = run(sql, "bob")
+    assert hit["reused"] and "notReused" not in hit, hit
+    # Hadoop replaces the variable only when it reads the setting.
+    run("SET parquet.filter.stats.enabled = ${later}", "bob")
+    for value in ("true", "false"):
+        run(f"SET later = {value}", "bob")
+        is_new(sql, [[8]], "bob")
+    run("RESET", "bob")
+
+
+def a_rounded_clock_is_reused():
+    for day in [
+        "date_trunc('day', now())",
+        "date_trunc('month', current_timestamp() + INTERVAL '-1' MONTH)",
+        "CAST(now() - INTERVAL 30 DAYS AS DATE)",
+        "to_date(now())",
+        "date(dateadd(DAY, -7, now()))",
+    ]:
+        sql = f"SELECT {day} FROM one"
+        is_new(sql, rows(run(sql, reuse=False)))
+    is_refused("SELECT date_trunc('second', now()) FROM one", "now()")
+    is_refused("SELECT date_trunc('day', now()), now() FROM one", "now()")
+    is_refused("SELECT date_trunc('day', now() + make_dt_interval(0, int(id))) FROM one", "now()")
+
+
 def usual_plans_are_reused():
     for sql in [
         "WITH a AS (TABLE one), b AS (TABLE a) SELECT a.id FROM a JOIN b USING (id) WHERE EXISTS (SELECT 1 FROM one WHERE id = a.id)",
@@ -329,6 +380,8 @@ def main():
     # A text such as '12:00' means today, in any time zone. So its result lasts only until the next minute.
     time_of_day = "SELECT concat(id, ':00') BETWEEN TIMESTAMP'2020-01-01' AND TIMESTAMP'2030-01-01' FROM one"
     until("a hit within one minute", lambda: run(time_of_day).get("reused"))
+    this_minute = "SELECT date_trunc('minute', now()) FROM one"
+    earlier = until("a hit of the rounded clock", lambda: (it := run(this_minute)).get("reused") and it)
     minute = time.time() // 60
     failures = 0
     for check in [
@@ -336,6 +389,9 @@ def main():
         writes_of_other_programs_and_into_shared_folders_are_seen,
         only_the_partitions_of_the_query_are_listed,
         views_variables_parameters_and_settings_count,
+        comments_labels_and_unused_variables_do_not_count,
+        hints_and_other_settings_count_and_are_named,
+        a_rounded_clock_is_reused,
         usual_plans_are_reused,
         what_can_change_by_itself_is_refused,
         scripts_run_each_time_and_errors_stay_as_they_are,
@@ -354,7 +410,7 @@ def main():
             traceback.print_exc()
             failures += 1
     until("the next minute", lambda: time.time() // 60 > minute)
-    assert "reused" not in run(time_of_day)
+    assert "reused" not in run(time_of_day) and rows(run(this_minute)) > rows(earlier)
     an_expired_result_is_computed_again()
     assert failures == 0, f"{failures} checks have failed"
 

@@ -28,7 +28,7 @@ const MAX_PAGE_MS: Goal = Goal::AtMost(300.0);
 const MAX_MEMORY_RATIO: Goal = Goal::AtMost(1.1);
 const MIN_THROUGHPUT_RATIO: Goal = Goal::AtLeast(0.95);
 /// Typical searches. The last ones find nothing or have to scan many statements.
-const SEARCHES: [&str; 12] = [
+const SEARCHES: [&str; 13] = [
     "",
     "user=user-300",
     "state=failed",
@@ -40,6 +40,7 @@ const SEARCHES: [&str; 12] = [
     "text=999999",
     "since=2020-01-01T00:00:00Z&until=2021-01-01T00:00:00Z",
     "text=no%20such%20text",
+    "text=zq",
     "user=nobody",
 ];
 

@@ -1,6 +1,7 @@
 //! Converts serde's error messages to a field, its value and the allowed values.
 
 use libra_service::{Allowed, FieldError};
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 /// Explains a deserialization error. `parsed` is the input.
@@ -32,11 +33,23 @@ pub(crate) fn explain(
         return FieldError::new(join(parent, &name), "(twice)", "only one value");
     }
     let field = if path.is_empty() { "body" } else { &path };
-    let value = shown(at(parsed, &path));
+    let value = match at(parsed, &path) {
+        // Without its quotes, a string such as "100" would look like the number that is allowed.
+        Some(value @ Value::String(text))
+            if is_json(text) && message.starts_with("invalid type") =>
+        {
+            value.to_string()
+        }
+        value => shown(value),
+    };
     let allowed = message
         .rsplit_once("expected ")
         .map_or(message, |(_, expected)| expected);
     FieldError::new(field, value, Allowed::from(in_words(allowed)))
+}
+
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 fn between(message: &str, start: &str) -> Option<String> {
@@ -124,7 +137,13 @@ mod tests {
     #[test]
     fn every_error_names_field_value_and_what_is_allowed() {
         let fields = Allowed::one_of(&["code", "count", "conf"]);
-        let table: [(&str, &str, &str, Allowed); 8] = [
+        let table: [(&str, &str, &str, Allowed); 9] = [
+            (
+                r#"{"code":"a","count":"7"}"#,
+                "count",
+                "\"7\"",
+                "a whole number from 0".into(),
+            ),
             (r#"{"code":1}"#, "code", "1", "a string".into()),
             (r#"{"code":null}"#, "code", "null", "a string".into()),
             (

@@ -1,19 +1,22 @@
 //! The text that a model reads. Its first line says what has happened, and what to do next.
 
-use libra_proto::registry::{StatementRecord, StatementState};
+use futures::future::BoxFuture;
+use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_service::{ServiceError, StatementSnapshot};
 
 use super::bookmark::Bookmark;
-use super::table::{Table, cut};
+use super::table::cut;
 use crate::console::waiting;
 
 /// Spark's messages can end with a whole plan.
 const MAX_ERROR_CHARS: usize = 2_000;
+const MAX_NAMES_CHARS: usize = 80;
 
-#[derive(Debug)]
 pub(super) struct Answer {
     pub(super) text: String,
     pub(super) is_error: bool,
+    /// Records that the agent has got the outcome of a write. Run it after the answer was sent.
+    pub(super) receipt: Option<BoxFuture<'static, ()>>,
 }
 
 impl From<ServiceError> for Answer {
@@ -36,6 +39,7 @@ impl From<ServiceError> for Answer {
                 advice.unwrap_or_default()
             ),
             is_error: true,
+            receipt: None,
         }
     }
 }
@@ -44,16 +48,14 @@ impl Answer {
     pub(super) fn of_statement(
         statement: &StatementSnapshot,
         bookmark: Bookmark,
-        table: Option<Table>,
+        page: Option<String>,
     ) -> Self {
         let (job, record) = (bookmark.job, &*statement.record);
         let why = waiting(statement)
             .map(|it| format!(" It waits: {it}."))
             .unwrap_or_default();
-        let state = match (record.state(), table) {
-            (StatementState::Succeeded, Some(table)) => {
-                format!("succeeded: {}", table.into_text(bookmark.offset))
-            }
+        let state = match (record.state(), page) {
+            (StatementState::Succeeded, Some(page)) => format!("succeeded: {page}"),
             (StatementState::Succeeded, None) => "succeeded. It returns no rows.".to_owned(),
             (StatementState::Failed, _) => failure(record),
             (StatementState::Cancelled, _) => "was cancelled.".to_owned(),
@@ -68,6 +70,7 @@ impl Answer {
         };
         Self {
             text: format!("{}{job} {state}", replay_notice(bookmark)),
+            receipt: None,
             is_error: matches!(
                 record.state(),
                 StatementState::Failed | StatementState::Cancelled
@@ -90,7 +93,22 @@ impl Answer {
                 Self::from(error).text
             ),
             is_error: true,
+            receipt: None,
         }
+    }
+
+    /// Names the arguments that the call has ignored, at the end of the first line.
+    pub(super) fn with_ignored(mut self, names: &[String]) -> Self {
+        if !names.is_empty() {
+            let names = names.join(", ").replace('\n', " ");
+            let note = format!(
+                " Unknown arguments were ignored: {}.",
+                cut(&names, MAX_NAMES_CHARS)
+            );
+            self.text
+                .insert_str(self.text.find('\n').unwrap_or(self.text.len()), &note);
+        }
+        self
     }
 
     pub(super) fn of_cancel(had_ended: bool, statement: &StatementSnapshot) -> Self {
@@ -107,6 +125,7 @@ impl Answer {
         Self {
             text: format!("{} {outcome}", statement.job()),
             is_error: false,
+            receipt: None,
         }
     }
 }
@@ -127,14 +146,13 @@ fn failure(record: &StatementRecord) -> String {
         .lines()
         .filter(|it| !it.starts_with("\tat "))
         .collect();
-    // Only writes have a key.
-    let effect = match (
-        record.idempotency_key.is_empty(),
-        record.has_written_nothing(),
-    ) {
-        (true, _) => "",
-        (false, true) => ", and has written nothing",
-        (false, false) => ", but may have changed data: look before you repeat it",
+    let effect = match record.written() {
+        Written::Unspecified => "",
+        Written::No => ", and has written nothing (written: no)",
+        Written::Yes => ", but has changed data, so do not repeat it (written: yes)",
+        Written::Unknown => {
+            ", but may have changed data, so look before you repeat it (written: unknown)"
+        }
     };
     format!(
         "failed{effect}: {}",

@@ -1,13 +1,15 @@
 //! The endpoint for agents: the Model Context Protocol over streamable HTTP (modelcontextprotocol.io/specification).
 //!
 //! - `protocol`: JSON-RPC, and the revisions of MCP. `oauth`: tells clients where they get a token.
-//! - `tools`: what the six tools do; `tools.json` describes them to the model. `answer`, `table`: the text that it reads.
+//! - `tools`: what the six tools do; `tools.json` describes them to the model. `arguments`: what it sends.
+//! - `answer`, `table`: the text that it reads.
 //! - `bookmark`: the id with which a client continues a call on any node.
 //!
 //! **Invariant:** nothing is kept between requests. Clients neither repeat a call nor show the text of an HTTP error. So only
 //! a missing credential and a broken message are HTTP errors, and all others are answers.
 
 mod answer;
+mod arguments;
 mod bookmark;
 mod oauth;
 mod protocol;
@@ -16,6 +18,7 @@ mod tools;
 
 use std::convert::Infallible;
 use std::future::ready;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
@@ -23,21 +26,22 @@ use axum::body::Body;
 use axum::extract::{FromRequest as _, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use libra_config::McpMode;
 use libra_front::{Access, POOL, parse_header, statement_tags, wants_reuse};
 use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use crate::Api;
 use crate::extract::JsonBody;
+use crate::extract::accept::JSON;
 use crate::layers::authenticate::RequestCredentials;
 use crate::problem::Problem;
 use crate::routes::unbuffered;
 use answer::Answer;
+use arguments::Arguments;
 use bookmark::Bookmark;
 use oauth::{MCP_PATH, RESOURCE_METADATA_PATH};
 use protocol::{Envelope, Message, Method};
@@ -93,6 +97,7 @@ async fn call_tool(
     message: &Message,
     headers: &HeaderMap,
 ) -> Response {
+    let mut ignored = Vec::new();
     let starting = async {
         let agent = Agent {
             name: message.client_name(headers),
@@ -100,23 +105,43 @@ async fn call_tool(
             tags: statement_tags(headers),
             reuse: wants_reuse(headers)?,
         };
-        call.start(agent, message.tool(), &message.params["arguments"])
-            .await
+        let mut arguments = Arguments::parse(message.tool(), &message.params["arguments"])?;
+        ignored = std::mem::take(&mut arguments.ignored);
+        call.start(agent, message.tool(), arguments).await
     };
     let takes_events =
         protocol::text_of(headers, "accept").is_some_and(|it| it.contains(EVENT_STREAM));
-    match Box::pin(starting).await {
+    let started = Box::pin(starting).await;
+    let answer = match started {
         Ok(Started::Waiting(bookmark, until)) if takes_events => {
-            events(envelope, bookmark, async move {
-                call.wait(bookmark, until).await
-            })
+            return events(envelope, bookmark, async move {
+                call.wait(bookmark, until).await.with_ignored(&ignored)
+            });
         }
-        Ok(Started::Waiting(bookmark, until)) => {
-            envelope.answered(&call.wait(bookmark, until).await)
-        }
-        Ok(Started::Done(answer)) => envelope.answered(&answer),
-        Err(error) => envelope.answered(&call.recorded(error).into()),
+        Ok(Started::Waiting(bookmark, until)) => call.wait(bookmark, until).await,
+        Ok(Started::Done(answer)) => answer,
+        Err(error) => call.recorded(error).into(),
+    };
+    let answer = answer.with_ignored(&ignored);
+    if answer.receipt.is_none() {
+        return envelope.answered(&answer);
     }
+    let text = envelope.tool_result(&answer).to_string();
+    let body = Body::from_stream(last_part(text, answer));
+    ([(header::CONTENT_TYPE, JSON)], body).into_response()
+}
+
+/// The end of a response. The server asks for more only after it has taken `text` for a connection that is still open.
+/// Then the answer counts as sent.
+fn last_part(text: String, answer: Answer) -> impl Stream<Item = Result<String, Infallible>> {
+    let mut receipt = answer.receipt;
+    let end = stream::poll_fn(move |_| {
+        if let Some(receipt) = receipt.take() {
+            tokio::spawn(receipt);
+        }
+        Poll::Ready(None)
+    });
+    stream::once(ready(Ok(text))).chain(end)
 }
 
 /// Continues a call whose event stream was cut, perhaps on another node.
@@ -215,12 +240,13 @@ fn events(
         bookmark.event_id(&envelope.id)
     );
     let last = async move {
-        let result: Value = envelope.tool_result(&answer.await);
-        format!("data: {result}\n\n")
+        let answer = answer.await;
+        last_part(
+            format!("data: {}\n\n", envelope.tool_result(&answer)),
+            answer,
+        )
     };
-    let body = stream::once(ready(first))
-        .chain(stream::once(last))
-        .map(Ok::<_, Infallible>);
+    let body = stream::once(ready(Ok(first))).chain(stream::once(last).flatten());
     unbuffered(
         (
             [(header::CONTENT_TYPE, EVENT_STREAM)],

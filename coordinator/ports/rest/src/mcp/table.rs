@@ -10,7 +10,70 @@ use serde_json::value::RawValue;
 /// An answer has at most 32 KiB. The rest is for its first lines.
 const MAX_CSV_BYTES: usize = 31 << 10;
 const MAX_CELL_CHARS: usize = 500;
+/// A cell of this length still fits into an answer if each character takes four bytes.
+const MAX_COMMAND_CELL_CHARS: usize = 7_000;
 const NULL: &str = "NULL";
+
+/// The kind of statement that a result comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Query,
+    /// Such as `DESCRIBE`. A model cannot apply `substr` to its result, so it gets longer cells.
+    Command,
+}
+
+impl Source {
+    fn max_cell_chars(self) -> usize {
+        match self {
+            Self::Query => MAX_CELL_CHARS,
+            Self::Command => MAX_COMMAND_CELL_CHARS,
+        }
+    }
+
+    fn way_to_whole_cells(self) -> &'static str {
+        match self {
+            Self::Query => "substr gives the rest",
+            Self::Command => "SHOW CREATE TABLE gives a whole definition",
+        }
+    }
+}
+
+/// The only value of a command's result, such as a plan. It is never cut, and its pages count characters.
+#[derive(Debug)]
+pub(super) struct LongText(String);
+
+impl LongText {
+    /// `None` unless the JSON array `rows` has exactly one cell, with a long text.
+    pub(super) fn of(rows: &str) -> Option<Self> {
+        let [[text]]: [[String; 1]; 1] = serde_json::from_str(rows).ok()?;
+        (text.chars().count() > MAX_CELL_CHARS).then_some(Self(text))
+    }
+
+    pub(super) fn chars(&self) -> u64 {
+        self.0.chars().count() as u64
+    }
+
+    /// One line about the page, then the text after its first `offset` characters.
+    pub(super) fn page(&self, offset: u64) -> String {
+        let rest = || {
+            self.0
+                .chars()
+                .skip(usize::try_from(offset).unwrap_or(usize::MAX))
+        };
+        let count = count_fitting(rest().map(char::len_utf8));
+        let (end, total) = (offset + count as u64, self.chars());
+        let more = if end < total {
+            format!(" For more, call result with offset {end}.")
+        } else {
+            String::new()
+        };
+        let text: String = rest().take(count).collect();
+        format!(
+            "one text, characters {} to {end} of {total}.{more}\n{text}",
+            end.min(offset + 1)
+        )
+    }
+}
 
 /// A page of a result. All its texts are fields of CSV.
 #[derive(Debug)]
@@ -20,24 +83,31 @@ pub(super) struct Table {
     /// Number of rows that Libra has of the whole result.
     kept_rows: u64,
     is_truncated: bool,
+    source: Source,
 }
 
 impl Table {
     /// `rows` is a JSON array of arrays. Numbers keep all their digits, and nested values stay JSON.
-    pub(super) fn new(summary: &ResultSummary, rows: &str) -> serde_json::Result<Self> {
+    pub(super) fn new(
+        summary: &ResultSummary,
+        rows: &str,
+        source: Source,
+    ) -> serde_json::Result<Self> {
+        let field = |value| Field::of_json(value, source.max_cell_chars());
         let rows: Vec<Vec<&RawValue>> = serde_json::from_str(rows)?;
         Ok(Self {
             header: summary
                 .schema
                 .iter()
-                .map(|it| Field::new(&format!("{} {}", it.name, it.kind)))
+                .map(|it| Field::new(&format!("{} {}", it.name, it.kind), source.max_cell_chars()))
                 .collect(),
             rows: rows
                 .into_iter()
-                .map(|row| row.into_iter().map(Field::of_json).collect())
+                .map(|row| row.into_iter().map(field).collect())
                 .collect(),
             kept_rows: summary.row_count,
             is_truncated: summary.truncated,
+            source,
         })
     }
 
@@ -81,7 +151,9 @@ impl Table {
             (
                 lines().flatten().any(|it| it.is_cut),
                 format!(
-                    "Marked cells were cut at {MAX_CELL_CHARS} characters: substr gives the rest."
+                    "Marked cells were cut at {} characters: {}.",
+                    self.source.max_cell_chars(),
+                    self.source.way_to_whole_cells()
                 ),
             ),
         ];
@@ -143,8 +215,8 @@ struct Field {
 
 impl Field {
     /// Quotes as RFC 4180 does, and also what could be taken for null.
-    fn new(value: &str) -> Self {
-        let text = cut(value, MAX_CELL_CHARS);
+    fn new(value: &str, max_chars: usize) -> Self {
+        let text = cut(value, max_chars);
         let needs_quotes = text.is_empty() || text == NULL || text.contains([',', '"', '\n', '\r']);
         Self {
             is_cut: text != value,
@@ -156,14 +228,14 @@ impl Field {
         }
     }
 
-    fn of_json(value: &RawValue) -> Self {
+    fn of_json(value: &RawValue, max_chars: usize) -> Self {
         match serde_json::from_str::<Option<String>>(value.get()) {
             Ok(None) => Self {
                 text: NULL.to_owned(),
                 is_cut: false,
             },
-            Ok(Some(text)) => Self::new(&text),
-            Err(_) => Self::new(value.get()),
+            Ok(Some(text)) => Self::new(&text, max_chars),
+            Err(_) => Self::new(value.get(), max_chars),
         }
     }
 
@@ -200,7 +272,9 @@ mod tests {
             row_count,
             truncated: false,
         };
-        Table::new(&summary, rows).unwrap().into_text(0)
+        Table::new(&summary, rows, Source::Query)
+            .unwrap()
+            .into_text(0)
     }
 
     #[test]
@@ -214,6 +288,22 @@ mod tests {
             text,
             "rows 1 to 2 of 2.\nc t,c t,c t\nNULL,\"NULL\",\"\"\n9007199254740993,\"a\"\"b\",\"[1,2]\""
         );
+    }
+
+    #[test]
+    fn the_pages_of_a_long_text_fit_and_have_all_of_it() {
+        let whole = "a, \"語\"\n".repeat(9_000);
+        let text = LongText::of(&json!([[whole]]).to_string()).unwrap();
+        let (mut read, mut offset) = (String::new(), Some(0));
+        while let Some(page) = offset.map(|it| text.page(it)) {
+            let (first_line, part) = page.split_once('\n').unwrap();
+            assert!(page.len() <= 32 << 10);
+            read.push_str(part);
+            offset = first_line
+                .split_once("offset ")
+                .map(|it| it.1.trim_end_matches('.').parse().unwrap());
+        }
+        assert_eq!(read, whole);
     }
 
     #[test]

@@ -1,24 +1,23 @@
-//! The six tools: reads their arguments, and calls the service.
+//! The six tools: what they ask of the service.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use libra_front::Access;
+use libra_proto::sql::is_query;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;
 use libra_service::{
-    Agent, AgentWork, Allowed, Caller, Held, LIST_TABLES, Service, ServiceError, StatementSnapshot,
-    unreadable,
+    Agent, Caller, Held, LIST_TABLES, Service, ServiceError, StatementSnapshot, unreadable,
 };
 use libra_storage::render::RenderOptions;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
+use super::arguments::{Arguments, all_tools, job_id};
 use super::bookmark::{Bookmark, DEFAULT_ROWS, MAX_ROWS};
-use super::table::Table;
-use crate::extract::body::parse;
+use super::table::{LongText, Source, Table};
 
 /// How long a call waits for its statement, from its arrival.
 pub(super) const WAIT: Duration = Duration::from_secs(4);
@@ -30,78 +29,6 @@ const LAST_READ: Duration = Duration::from_millis(500);
 const MAX_WAIT_SECONDS: u64 = 45;
 /// Of the list of tables: catalog, schema, name, type and comment. The other columns are always empty.
 const COLUMNS_OF_TABLES: usize = 5;
-
-/// The arguments of all tools. `tools.json` says which a tool takes.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Arguments {
-    sql: Option<String>,
-    parameters: Option<Value>,
-    again: Option<Value>,
-    job_id: Option<Value>,
-    offset: Option<u64>,
-    rows: Option<u64>,
-    wait_seconds: Option<u64>,
-    schema: Option<String>,
-    like: Option<String>,
-    table: Option<String>,
-}
-
-impl Arguments {
-    fn parse(tool: &str, given: &Value) -> Result<Self, ServiceError> {
-        let tools = all_tools();
-        let Some(described) = tools.iter().find(|it| it["name"] == tool) else {
-            let names: Vec<&str> = tools.iter().filter_map(|it| it["name"].as_str()).collect();
-            return Err(ServiceError::invalid("name", tool, Allowed::one_of(&names)));
-        };
-        let known = keys_of(&described["inputSchema"]["properties"]);
-        if let Some(unknown) = keys_of(given).into_iter().find(|it| !known.contains(it)) {
-            return Err(ServiceError::invalid(
-                "argument",
-                unknown,
-                Allowed::one_of(&known),
-            ));
-        }
-        let text = if given.is_null() {
-            json!({}).to_string()
-        } else {
-            given.to_string()
-        };
-        parse(text.as_bytes())
-            .map(|it| it.value)
-            .map_err(|it| it.error().clone())
-    }
-
-    fn into_work(self, tool: &str) -> Result<AgentWork, ServiceError> {
-        let Self {
-            sql,
-            parameters,
-            schema,
-            like,
-            ..
-        } = self;
-        Ok(match tool {
-            "tables" => AgentWork::Tables { schema, like },
-            "describe" => AgentWork::Describe {
-                table: required("table", self.table)?,
-            },
-            "execute" => {
-                // Some models fill in every argument.
-                let again = self.again.filter(|it| *it != "" && *it != false);
-                let again = again.map(|it| job_id("again", Some(it))).transpose()?;
-                AgentWork::Execute {
-                    sql: required("sql", sql)?,
-                    parameters,
-                    again,
-                }
-            }
-            _ => AgentWork::Query {
-                sql: required("sql", sql)?,
-                parameters,
-            },
-        })
-    }
-}
 
 /// How far a call has come before its response begins.
 pub(super) enum Started {
@@ -134,9 +61,8 @@ impl Call {
         &self,
         agent: Agent,
         tool: &str,
-        arguments: &Value,
+        arguments: Arguments,
     ) -> Result<Started, ServiceError> {
-        let arguments = Arguments::parse(tool, arguments)?;
         let rows = within(
             "rows",
             arguments.rows.unwrap_or(DEFAULT_ROWS),
@@ -216,8 +142,11 @@ impl Call {
                 .await?;
             let until = until(&statement);
             let statement = self.until_ended(statement, until).await?;
-            let table = self.read_rows(&statement, bookmark).await?;
-            Ok(Answer::of_statement(&statement, bookmark, table))
+            let page = self.read_page(&statement, bookmark).await?;
+            Ok(Answer {
+                receipt: self.service.answer_receipt(&self.caller, &statement),
+                ..Answer::of_statement(&statement, bookmark, page)
+            })
         });
         let answered = self.access.run_while_valid(true, answering).await.flatten();
         answered.unwrap_or_else(|error| Answer::unavailable(bookmark, self.recorded(error)))
@@ -240,19 +169,18 @@ impl Call {
             .unwrap_or(Ok(known))
     }
 
-    /// `None` if the statement has no result table, or none yet.
-    async fn read_rows(
+    /// The text of a page. `None` if the statement has no result table, or none yet.
+    async fn read_page(
         &self,
         statement: &StatementSnapshot,
         bookmark: Bookmark,
-    ) -> Result<Option<Table>, ServiceError> {
+    ) -> Result<Option<String>, ServiceError> {
         let Some(mut summary) = statement
             .result_summary()?
             .filter(|it| !it.schema.is_empty())
         else {
             return Ok(None);
         };
-        within("offset", bookmark.offset, &(0..=summary.row_count))?;
         let Some(reader) = self
             .service
             .open_result(&self.caller, statement)
@@ -261,55 +189,40 @@ impl Call {
         else {
             return Ok(None);
         };
-        let page = reader
-            .page(bookmark.offset, bookmark.rows, RenderOptions::default())
-            .await;
-        let page = page.map_err(|error| unreadable(bookmark.job, error))?;
+        let read = async |offset| {
+            let page = reader.page(offset, bookmark.rows, RenderOptions::default());
+            page.await.map_err(|error| unreadable(bookmark.job, error))
+        };
+        let source = if is_query(&statement.record.code) {
+            Source::Query
+        } else {
+            Source::Command
+        };
+        if source == Source::Command
+            && summary.row_count == 1
+            && let Some(text) = LongText::of(read(0).await?.rows.get())
+        {
+            let offset = within("offset", bookmark.offset, &(0..=text.chars()))?;
+            return Ok(Some(text.page(offset)));
+        }
+        let page = read(within("offset", bookmark.offset, &(0..=summary.row_count))?).await?;
         if statement.record.code.starts_with(LIST_TABLES) {
             summary.schema.truncate(COLUMNS_OF_TABLES);
         }
-        Table::new(&summary, page.rows.get())
-            .map(Some)
-            .map_err(ServiceError::internal)
+        let table =
+            Table::new(&summary, page.rows.get(), source).map_err(ServiceError::internal)?;
+        Ok(Some(table.into_text(bookmark.offset)))
     }
 
     async fn cancel(&self, job: JobId) -> Result<Answer, ServiceError> {
         let before = self.service.statement_of_agent(&self.caller, job).await?;
         let cancelled = self.service.cancel(&self.caller, job, None).await?;
         let after = self.until_ended(cancelled, self.arrival + WAIT).await?;
-        Ok(Answer::of_cancel(before.has_ended(), &after))
+        Ok(Answer {
+            receipt: self.service.answer_receipt(&self.caller, &after),
+            ..Answer::of_cancel(before.has_ended(), &after)
+        })
     }
-}
-
-fn all_tools() -> Vec<Value> {
-    serde_json::from_str(include_str!("tools.json")).unwrap_or_default()
-}
-
-fn keys_of(object: &Value) -> Vec<&str> {
-    object
-        .as_object()
-        .into_iter()
-        .flatten()
-        .map(|(key, _)| key.as_str())
-        .collect()
-}
-
-fn required<T>(name: &str, value: Option<T>) -> Result<T, ServiceError> {
-    value.ok_or_else(|| {
-        ServiceError::invalid(name, "(missing)", "a value: this argument is required")
-    })
-}
-
-fn job_id(name: &str, value: Option<Value>) -> Result<JobId, ServiceError> {
-    let value = required(name, value)?;
-    let job = value.as_str().and_then(|it| it.parse().ok());
-    job.ok_or_else(|| {
-        ServiceError::invalid(
-            name,
-            value.to_string(),
-            "the id in an earlier answer, such as \"job-17\"",
-        )
-    })
 }
 
 fn within(name: &str, value: u64, range: &RangeInclusive<u64>) -> Result<u64, ServiceError> {

@@ -2,7 +2,7 @@
 
 use libra_storage::history::{CONDITIONS, Condition, Values};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
+use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, Schema, SchemaFormat, Type};
 use utoipa::openapi::{RefOr, Required};
 
 use crate::routes::usage;
@@ -49,6 +49,7 @@ fn parameter(condition: &Condition) -> Parameter {
         Values::Text(_) | Values::State => ObjectBuilder::new().schema_type(Type::String),
         Values::Time => ObjectBuilder::new()
             .schema_type(Type::String)
+            .format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime)))
             .description(Some(condition.allowed().to_string())),
         Values::Milliseconds => ObjectBuilder::new()
             .schema_type(Type::Integer)

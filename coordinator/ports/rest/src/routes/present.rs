@@ -3,7 +3,7 @@
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
-use libra_service::{Caller, Service, ServiceError, StatementSnapshot, unreadable};
+use libra_service::{Caller, ResultSummary, Service, ServiceError, StatementSnapshot, unreadable};
 use libra_storage::RenderOptions;
 
 use crate::Api;
@@ -42,6 +42,18 @@ pub(crate) fn statement(
     caller: &Caller,
     snapshot: &StatementSnapshot,
 ) -> Result<Statement, ServiceError> {
+    Ok(with_summary(
+        caller,
+        snapshot,
+        snapshot.redacted_result_summary()?,
+    ))
+}
+
+fn with_summary(
+    caller: &Caller,
+    snapshot: &StatementSnapshot,
+    summary: Option<ResultSummary>,
+) -> Statement {
     let mut view = Statement::of(&snapshot.record, snapshot.owner);
     view.session_id = caller.name_of_session(&view.session_id).to_owned();
     if snapshot.record.state() == StatementState::Running {
@@ -55,14 +67,14 @@ pub(crate) fn statement(
         .map(|job| job.to_string());
     view.spark_busy = snapshot.is_spark_busy.then_some(true);
     view.usage = snapshot.usage.map(Usage::from);
-    view.result = snapshot.result_summary()?.map(|summary| StatementResult {
+    view.result = summary.map(|summary| StatementResult {
         schema: columns(&summary.schema),
         row_count: summary.row_count,
         truncated: summary.truncated,
         rows: None,
         next: None,
     });
-    Ok(view)
+    view
 }
 
 /// A statement with its first rows, if it has a result and the caller may read it.
@@ -72,10 +84,12 @@ pub(crate) async fn statement_with_rows(
     snapshot: &StatementSnapshot,
     row_options: RowOptions,
 ) -> Result<Statement, Problem> {
-    let mut view = statement(caller, snapshot)?;
-    if let Some(result) = &mut view.result
-        && caller.owns(&snapshot.record.user)
-    {
+    if !caller.owns(&snapshot.record.user) {
+        return Ok(statement(caller, snapshot)?);
+    }
+    // Clients find values by the names of their columns, so these are not hidden here.
+    let mut view = with_summary(caller, snapshot, snapshot.result_summary()?);
+    if let Some(result) = &mut view.result {
         let (rows, next) = first_rows(api.service(), caller, snapshot, row_options).await?;
         result.rows = Some(rows);
         result.next = next;

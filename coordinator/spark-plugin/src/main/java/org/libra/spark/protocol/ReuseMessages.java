@@ -9,7 +9,9 @@ public final class ReuseMessages {
   /**
    * Asks the plug-in to compute the result key of a query, and says when to skip its execution.
    *
-   * @param query the coordinator's hash of the text, the parameters and the limits of the result
+   * @param query the coordinator's hash of the text without comments and hints, the parameters and
+   *     the limits of the result. If the text has hints, a dash and the hash of the text with them
+   *     follow
    * @param maySkip false if the query must run in any case
    * @param storedKeys the keys of the newest stored results of this query
    * @param followedPools the query may wait for an equal query in one of these pools
@@ -29,10 +31,12 @@ public final class ReuseMessages {
    * @param refusal why the result must not be reused; or empty
    * @param isSkipped whether the execution was skipped
    * @param equalOperation if so, the operation that computes or has computed the result; or empty
+   * @param difference if not, how the last run of the query differed in hints or settings; or empty
    */
-  public record Report(String key, String refusal, boolean isSkipped, String equalOperation) {
+  public record Report(
+      String key, String refusal, boolean isSkipped, String equalOperation, String difference) {
     public static Report refused(String reason) {
-      return new Report("", reason, false, "");
+      return new Report("", reason, false, "", "");
     }
   }
 }

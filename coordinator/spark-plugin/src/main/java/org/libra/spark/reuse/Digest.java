@@ -10,11 +10,14 @@ import java.util.TreeMap;
 /** A SHA-256 hash of a sequence of values. Each value is hashed with its length. */
 final class Digest {
   private final Hasher hash = Hashing.sha256().newHasher();
+  private boolean hasReference;
 
   /** Adds the text of each value. */
   void add(Object... values) {
     for (Object value : values) {
-      addBytes(String.valueOf(value).getBytes(StandardCharsets.UTF_8));
+      String text = String.valueOf(value);
+      hasReference |= KeySettings.hasReference(text);
+      addBytes(text.getBytes(StandardCharsets.UTF_8));
     }
   }
 
@@ -25,6 +28,11 @@ final class Digest {
   void addSorted(Map<String, String> entries) {
     add(entries.size());
     new TreeMap<>(entries).forEach(this::add);
+  }
+
+  /** Returns whether one of the texts so far may refer to a setting. */
+  boolean hasReference() {
+    return hasReference;
   }
 
   String finish() {

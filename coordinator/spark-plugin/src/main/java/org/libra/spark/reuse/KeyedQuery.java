@@ -179,7 +179,7 @@ final class KeyedQuery {
   }
 
   private ResultKey keyOf(LogicalPlan plan, long since) {
-    return orRefuse(() -> ResultKey.of(request.query() + text, plan, session, registry, since));
+    return orRefuse(() -> ResultKey.of(request.query(), plan, session, registry, since));
   }
 
   private <T> T orRefuse(Supplier<T> partOfKey) {
@@ -214,7 +214,7 @@ final class KeyedQuery {
    */
   private LogicalPlan skip(String equalOperation) {
     first.checkFileAccess(session.sessionState().newHadoopConf());
-    report = new Report(key, "", true, equalOperation);
+    report = new Report(key, "", true, equalOperation, "");
     String column = Protocol.SKIPPED_COLUMN_PREFIX + operation;
     LogicalPlan plan =
         LocalRelation$.MODULE$.apply(new StructType().add(column, DataTypes.BooleanType));
@@ -258,7 +258,7 @@ final class KeyedQuery {
         if (hasSessionChanged || !now.equals(key)) {
           throw new NotReusable("a table, a setting or the time changed while it ran");
         }
-        report = new Report(key, "", false, "");
+        report = new Report(key, "", false, "", LastRuns.record(request.query(), first.settings()));
         PRODUCERS.put(first.prefix(), asProducer(true));
         UNSTABLE.remove(request.query());
       } catch (NotReusable refusal) {

@@ -6,7 +6,6 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.TimeZone;
 import java.util.function.Supplier;
-import java.util.regex.Pattern;
 import org.apache.commons.lang3.SerializationUtils;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.sql.catalyst.InternalRow;
@@ -46,23 +45,18 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Computes the result key of a query: a hash of everything that decides its rows. That is each
  * field of each plan node, the {@linkplain TableStates state of the tables}, the {@linkplain
- * VolatileExpressions date} and all settings. A class that is not known here makes the query {@link
- * NotReusable}.
+ * VolatileExpressions date} and the {@linkplain KeySettings settings}. A class that is not known
+ * here makes the query {@link NotReusable}.
  *
  * <p>Spark's own {@code sameResult} will not do. It ignores writes and settings, and reorders sums
  * of floating-point numbers.
  */
 final class ResultKey {
-  /** The settings that differ between equal servers, and the switch for reuse itself. */
-  private static final Pattern IGNORED_SETTINGS =
-      Pattern.compile(
-          "spark[.](app[.](id|name|startTime|submitTime)|driver[.](host|port|bindAddress)|ui[.]port"
-              + "|connect[.]grpc[.]binding[.].*|local[.]dir|libra[.]reuseResults)");
-
   private final Digest digest = new Digest();
   private final VolatileExpressions expressions;
   private final TableStates tables;
   private String prefix;
+  private Map<String, String> settings;
 
   /** Spark takes ids from counters. The key numbers them in the order of their appearance. */
   private final Map<Object, Integer> numbers = new HashMap<>();
@@ -75,7 +69,7 @@ final class ResultKey {
   /**
    * Returns the key. The session must be the active one of this thread.
    *
-   * @param query identifies the text and the parameters
+   * @param query identifies the text without its comments, and the parameters
    * @param plan the plan after the plug-in's rules. It has the bodies of views and functions, the
    *     values of variables and parameters, and the user if the query asks for it
    * @param registry has the versions of folders; null if there is none
@@ -123,10 +117,13 @@ final class ResultKey {
     tables.access.check(hadoop);
   }
 
+  /** Returns the settings that are part of the key. */
+  Map<String, String> settings() {
+    return settings;
+  }
+
   private void addSettings(SparkSession session) {
-    Map<String, String> settings =
-        new HashMap<>(CollectionConverters.asJava(session.sessionState().conf().getAllConfs()));
-    settings.keySet().removeIf(IGNORED_SETTINGS.asMatchPredicate());
+    settings = KeySettings.of(session, digest.hasReference());
     digest.addSorted(settings);
     String catalog =
         TableSettings.usesRemoteMetastore()
@@ -220,7 +217,10 @@ final class ResultKey {
     if (expression instanceof NamedExpression named && expression.resolved()) {
       addId(named.exprId());
     }
-    if (expression instanceof Literal literal) {
+    if (VolatileExpressions.isRoundedClock(expression)) {
+      add(expression.dataType());
+      add(expression.eval(null));
+    } else if (expression instanceof Literal literal) {
       add(literal.dataType());
       if (literal.dataType() instanceof ObjectType || isPlain(literal.value())) {
         add(literal.value());

@@ -6,6 +6,7 @@ import java.time.temporal.ChronoUnit;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
@@ -16,9 +17,13 @@ import org.apache.spark.sql.catalyst.expressions.CommonExpressionId;
 import org.apache.spark.sql.catalyst.expressions.CommonExpressionRef;
 import org.apache.spark.sql.catalyst.expressions.CurrentDate;
 import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
+import org.apache.spark.sql.catalyst.expressions.CurrentTimestampLike;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.RuntimeReplaceable;
 import org.apache.spark.sql.catalyst.expressions.TimeZoneAwareExpression;
+import org.apache.spark.sql.catalyst.expressions.TruncTimestamp;
+import org.apache.spark.sql.catalyst.expressions.UnaryMinus;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.expressions.With;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
@@ -40,6 +45,10 @@ final class VolatileExpressions {
 
   private static final Pattern BEGINS_WITH_YEAR = Pattern.compile("null|\\d{4}(-.*)?");
 
+  /** The expressions that add to a timestamp. Their names differ between versions of Spark. */
+  private static final Set<String> ADDITIONS =
+      Set.of("TimeAdd", "TimestampAdd", "TimestampAddInterval", "TimestampAddYMInterval");
+
   private final Set<Expression> checked = Collections.newSetFromMap(new IdentityHashMap<>());
 
   /** The time zones in which the plan can read today's date. A view can have its own zone. */
@@ -60,7 +69,7 @@ final class VolatileExpressions {
    * @throws NotReusable if the value can differ between two runs
    */
   void check(Expression expression) {
-    if (!checked.add(expression)) {
+    if (!checked.add(expression) || isRoundedClock(expression)) {
       return;
     }
     if (expression instanceof UserDefinedExpression) {
@@ -83,6 +92,46 @@ final class VolatileExpressions {
     if (expression instanceof RuntimeReplaceable replaceable && expression.resolved()) {
       check(replaceable.replacement());
     }
+  }
+
+  /**
+   * Returns whether this is the present time, rounded down to a minute or more, such as {@code
+   * date_trunc('day', now())}. The key has its value. That never goes back, so if it is equal
+   * before and after a run, the run has seen it too.
+   */
+  static boolean isRoundedClock(Expression expression) {
+    if (expression instanceof TruncTimestamp rounded) {
+      return rounded.format() instanceof Literal unit
+          && !String.valueOf(unit.value()).toLowerCase(Locale.ROOT).endsWith("second")
+          && isShiftedClock(rounded.timestamp());
+    }
+    if (expression instanceof RuntimeReplaceable replaceable && expression.resolved()) {
+      return isRoundedClock(replaceable.replacement());
+    }
+    return expression instanceof Cast cast
+        && cast.dataType() instanceof DateType
+        && isShiftedClock(cast.child());
+  }
+
+  /** Returns whether this is {@code now()}, plus or minus constants. */
+  private static boolean isShiftedClock(Expression expression) {
+    if (expression instanceof RuntimeReplaceable replaceable && expression.resolved()) {
+      return isShiftedClock(replaceable.replacement());
+    }
+    if (expression instanceof Cast cast) {
+      return cast.dataType().equals(cast.child().dataType()) && isShiftedClock(cast.child());
+    }
+    return expression instanceof CurrentTimestampLike
+        || ADDITIONS.contains(expression.nodeName())
+            && expression
+                .children()
+                .forall(it -> isTimestamp(it.dataType()) ? isShiftedClock(it) : isNumeral(it));
+  }
+
+  private static boolean isNumeral(Expression expression) {
+    return expression instanceof Literal literal && !(literal.dataType() instanceof StringType)
+        || (expression instanceof UnaryMinus || expression instanceof Cast)
+            && isNumeral(expression.children().head());
   }
 
   private static boolean isVolatile(Expression expression) {

@@ -1,0 +1,78 @@
+package org.libra.spark.reuse;
+
+import java.util.HashMap;
+import java.util.Map;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.classic.SparkSession;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Selects the settings that are part of a result key.
+ *
+ * <p>Spark passes all settings of a session on to Hadoop, to file formats and to file systems. So a
+ * setting that is not known here is part of the key.
+ */
+final class KeySettings {
+  /** The settings that differ between equal servers, and the switch for reuse itself. */
+  private static final Pattern IGNORED_SETTINGS =
+      Pattern.compile(
+          "spark[.](app[.](id|name|startTime|submitTime)|driver[.](host|port|bindAddress)|ui[.]port"
+              + "|connect[.]grpc[.]binding[.].*|local[.]dir|libra[.]reuseResults)");
+
+  /**
+   * Pools, tags, descriptions, and variables: names without a dot. Only Hive's reader for ORC has a
+   * setting without a dot. Where the text of a query uses one of them, the plan has its value.
+   */
+  private static final Pattern LABELS_AND_VARIABLES =
+      Pattern.compile(
+          "libra[.](pool|tags)|spark[.](job[.]description|(sql[.]thriftserver[.])?scheduler[.]pool)"
+              + "|(?!columns$)[^.]+");
+
+  private KeySettings() {}
+
+  /**
+   * Returns the settings that can change the result of a query.
+   *
+   * <p>Spark and Hadoop replace <code>${name}</code> in a value when they read it. So a label or a
+   * variable counts if a value may refer to it.
+   *
+   * @param planHasReference whether a text in the plan, such as an option of a table, has <code>${
+   *     </code>
+   */
+  static Map<String, String> of(SparkSession session, boolean planHasReference) {
+    Map<String, String> settings =
+        new HashMap<>(CollectionConverters.asJava(session.sessionState().conf().getAllConfs()));
+    settings.keySet().removeIf(IGNORED_SETTINGS.asMatchPredicate());
+    if (planHasReference
+        || settings.keySet().stream().noneMatch(LABELS_AND_VARIABLES.asMatchPredicate())) {
+      return settings;
+    }
+    StringBuilder ofServer = new StringBuilder();
+    for (Map.Entry<String, String> setting : settings.entrySet()) {
+      if (hasReference(setting.getValue())) {
+        // A user can build the name in a reference from other references.
+        if (!setting.getValue().equals(session.sparkContext().conf().get(setting.getKey(), ""))) {
+          return settings;
+        }
+        ofServer.append(setting.getValue());
+      }
+    }
+    for (Map.Entry<String, String> setting : session.sparkContext().hadoopConfiguration()) {
+      if (hasReference(setting.getValue())) {
+        ofServer.append(setting.getValue());
+      }
+    }
+    settings
+        .keySet()
+        .removeIf(
+            name ->
+                LABELS_AND_VARIABLES.matcher(name).matches()
+                    && ofServer.indexOf("{" + name + "}") < 0
+                    && ofServer.indexOf(":" + name + "}") < 0);
+    return settings;
+  }
+
+  static boolean hasReference(String text) {
+    return text.contains("${");
+  }
+}

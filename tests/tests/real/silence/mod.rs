@@ -1,0 +1,26 @@
+//! No client gives up on a statement that sends nothing for minutes.
+//!
+//! Needs all clients that `tests/run slow` installs.
+
+use anyhow::Result;
+use libra_tests::harness::{HiveDriver, Libra, SparkServer, run_users};
+
+/// Each client has a task that sleeps, so this is more than there are clients.
+const CORES: u32 = 48;
+const SILENCE_SECONDS: &str = "300";
+
+#[tokio::test]
+async fn long_real_each_client_waits_five_minutes_in_the_queue_and_five_in_spark() -> Result<()> {
+    let spark = SparkServer::builder().cores(CORES).with_plugin();
+    let spark = spark.start().await?;
+    let node = Libra::on(&spark.endpoint()).set("libra.scheduler.slots", CORES);
+    let node = node.start().await?;
+    let arguments = [
+        &format!("127.0.0.1:{}", node.thrift()),
+        &format!("127.0.0.1:{}", node.livy()),
+        &HiveDriver::Hive2.class_path()?,
+        &HiveDriver::Hive4.class_path()?,
+        SILENCE_SECONDS,
+    ];
+    run_users("real/silence/main.py", &node, &arguments).await
+}
