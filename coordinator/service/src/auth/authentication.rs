@@ -140,6 +140,11 @@ impl Service {
         // The directory must never see a token, not even one that this node refuses.
         let is_token = looks_like_token(token) || jsonwebtoken::decode_header(token).is_ok();
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
+            // This node may only be behind. The client should try another one.
+            if self.leader().is_none() {
+                let message = "this node knows no leader, and its own copy of the registry does not accept the token";
+                return Err(ServiceError::new(ErrorCode::NoLeader, message));
+            }
             return Err(refused("the token is not valid"));
         };
         if !self.accepts_passwords() {

@@ -132,6 +132,7 @@ async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> 
         "SELECT * FROM pay_too WHERE id IN (SELECT id FROM pay)",
         &format!("SELECT * FROM parquet.`{folder}`"),
         &format!("SELECT * FROM parquet.`{folder}/*.parquet`"),
+        &format!("SELECT count(*) FROM csv.`{folder}`"),
         "INSERT INTO pay_too SELECT * FROM pay",
         "CREATE TABLE copied USING parquet AS SELECT * FROM pay",
         "CACHE TABLE pay",

@@ -156,8 +156,8 @@ async fn check_only_diagnosis_is_open(
     for (name, request, expected) in [
         ("bob", "GET /api/v1/cluster", 200),
         ("bob", "GET /actuator/prometheus", 403),
-        ("revoked", "GET /actuator/prometheus", 401),
-        ("revoked", "GET /api/v1/cluster", 401),
+        ("revoked", "GET /actuator/prometheus", 503),
+        ("revoked", "GET /api/v1/cluster", 503),
         ("none", "GET /actuator/prometheus", 401),
         ("admin", "GET /api/v1/statements?stale=true", 503),
         ("admin", "GET /api/v1/sessions?stale=true", 503),

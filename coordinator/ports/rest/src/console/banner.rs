@@ -21,6 +21,9 @@ pub(super) fn banner(checkup: &Checkup) -> Markup {
 }
 
 fn headline(checkup: &Checkup) -> String {
+    if checkup.failed_checks.contains(&Check::Leader) {
+        return "Libra has no leader, and accepts no work.".to_owned();
+    }
     let is_about_spark = |check: &Check| matches!(check, Check::Spark | Check::Servers);
     if !checkup.failed_checks.iter().any(is_about_spark) {
         return "Libra has a problem.".to_owned();

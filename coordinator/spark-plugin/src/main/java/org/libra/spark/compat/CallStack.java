@@ -10,6 +10,7 @@ import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.apache.spark.sql.execution.datasources.ResolveSQLOnFile;
 import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 
 /**
@@ -118,6 +119,11 @@ public final class CallStack {
    */
   public static boolean isInCacheManager() {
     return has(CacheManager.class.getName()::equals, (type, method) -> true);
+  }
+
+  /** Returns whether the current thread infers the schema of a query such as {@code csv.`path`}. */
+  public static boolean isResolvingQueryOnFiles() {
+    return has(type -> type.startsWith(ResolveSQLOnFile.class.getName()), (type, method) -> true);
   }
 
   /** Returns whether the current thread is inside {@code catalog.refreshTable}. */

@@ -44,7 +44,7 @@ public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
       for (AbandonedCommit commit :
           registry.abandonedCommits(DriverContext.operationStartNanos())) {
         for (LogicalPlan read : reads) {
-          if (isAffected(read, commit) && !readsNoRows()) {
+          if (isAffected(read, commit) && !isInspecting()) {
             throw refusal(read, commit);
           }
         }
@@ -57,10 +57,14 @@ public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
 
   /**
    * Returns whether Spark only inspects the plan. For example, a write to another table rebuilds
-   * the cache entries that join both tables, and must not fail after its commit.
+   * the cache entries that join both tables, and must not fail after its commit. And Spark would
+   * hide an error of schema inference behind its own; the query itself fails afterwards.
    */
-  private static boolean readsNoRows() {
-    return CallStack.isInExplain() || CallStack.isInRefreshTable() || CallStack.isInCacheManager();
+  private static boolean isInspecting() {
+    return CallStack.isInExplain()
+        || CallStack.isInRefreshTable()
+        || CallStack.isInCacheManager()
+        || CallStack.isResolvingQueryOnFiles();
   }
 
   private static boolean listsFiles(LogicalPlan node) {
