@@ -177,8 +177,9 @@ def hints_and_other_settings_count_and_are_named():
     assert "another value of parquet.filter.stats.enabled" in run(sql, "bob")["notReused"]
     hit = run(sql, "bob")
     assert hit["reused"] and "notReused" not in hit, hit
-    # Hadoop replaces the variable only when it reads the setting.
-    run("SET parquet.filter.stats.enabled = ${later}", "bob")
+    # The value becomes `${later}`. Hadoop replaces that when it reads the setting.
+    run("SET dollar = $", "bob")
+    run("SET parquet.filter.stats.enabled = ${dollar}{later}", "bob")
     for value in ("true", "false"):
         run(f"SET later = {value}", "bob")
         is_new(sql, [[8]], "bob")
