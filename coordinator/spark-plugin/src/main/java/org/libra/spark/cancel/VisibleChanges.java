@@ -50,7 +50,6 @@ public final class VisibleChanges {
     // A compressed plan counts as a relation or as an ordinary write: only these grow so large.
     if (request.getPlan().hasCommand()) {
       Command.CommandTypeCase type = request.getPlan().getCommand().getCommandTypeCase();
-      changes.isScript = type == Command.CommandTypeCase.PIPELINE_COMMAND;
       switch (type) {
         case SQL_COMMAND,
             WRITE_OPERATION,
