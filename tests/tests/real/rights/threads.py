@@ -316,7 +316,8 @@ def batch_functions():
 
 
 def fit(user, rows):
-    SparkSession.getActiveSession = SparkSession.active = staticmethod(lambda: spark(user))
+    # PySpark asks a model in the active session of the thread.
+    type(spark(user))._active_session.session = spark(user)
     vectors = VectorAssembler(inputCols=["id"], outputCol="features").transform(rows)
     return StandardScaler(inputCol="features", outputCol="scaled").fit(vectors)
 
