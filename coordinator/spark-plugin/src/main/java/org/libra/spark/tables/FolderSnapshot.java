@@ -3,6 +3,8 @@ package org.libra.spark.tables;
 import java.io.IOException;
 import java.util.HashSet;
 import java.util.Set;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Collectors;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -31,7 +33,7 @@ record FolderSnapshot(FileSystem fs, Path folder, Set<String> entries) {
       }
       entries.add(
           entry.isDirectory()
-              ? path.toString()
+              ? path + "/"
               : path + " " + entry.getLen() + " " + entry.getModificationTime());
       if (entries.size() > MAX_ENTRIES || (entry.isDirectory() && !list(fs, path, entries))) {
         return false;
@@ -40,13 +42,23 @@ record FolderSnapshot(FileSystem fs, Path folder, Set<String> entries) {
     return true;
   }
 
-  /** Returns false if the folder has changed, or cannot be listed. */
-  boolean isUnchanged() {
+  /**
+   * Returns false if the table has changed, or cannot be listed.
+   *
+   * @param hasSamePartitions is asked if only empty folders differ, which may be new partitions
+   */
+  boolean isUnchanged(BooleanSupplier hasSamePartitions) {
     try {
       Set<String> now = new HashSet<>();
-      return list(fs, folder, now) && now.equals(entries);
-    } catch (IOException error) {
+      return list(fs, folder, now)
+          && (now.equals(entries)
+              || (files(now).equals(files(entries)) && hasSamePartitions.getAsBoolean()));
+    } catch (Exception error) {
       return false;
     }
+  }
+
+  private static Set<String> files(Set<String> entries) {
+    return entries.stream().filter(it -> !it.endsWith("/")).collect(Collectors.toSet());
   }
 }

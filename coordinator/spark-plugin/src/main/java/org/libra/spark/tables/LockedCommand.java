@@ -44,6 +44,7 @@ import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Runs a statement while holding its table locks, and then gives the changed tables new versions.
@@ -275,15 +276,23 @@ public final class LockedCommand implements ExternalCommandRunner {
           () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
     }
     FolderSnapshot before = snapshotForHive(conf);
+    List<String> partitions = before == null ? null : partitionsOfHiveTable();
     Runnable undo = VisibleChanges.undoOfNextCommit();
     try {
       TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
     } catch (Exception error) {
-      if (before != null && before.isUnchanged()) {
+      if (before != null && before.isUnchanged(() -> partitions.equals(partitionsOfHiveTable()))) {
         undo.run();
       }
       throw error;
     }
+  }
+
+  private List<String> partitionsOfHiveTable() {
+    return writtenByHive.partitionColumnNames().isEmpty()
+        ? List.of()
+        : CollectionConverters.asJava(
+            catalog().listPartitionNames(writtenByHive.identifier(), Option.empty()));
   }
 
   /**
