@@ -20,8 +20,8 @@ use libra_service::{
 };
 use tokio::time::{Instant, sleep};
 
+use crate::numbers::prefix_of;
 use crate::refusal::Refusal;
-use crate::sessions::prefix_of;
 
 /// How long a request waits for a leader of the cluster. An election takes less than a second, and Airflow fails its task
 /// at the first 503.

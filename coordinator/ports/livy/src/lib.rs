@@ -16,6 +16,7 @@ mod body;
 mod call;
 mod lines;
 mod logs;
+mod numbers;
 mod refusal;
 mod request;
 mod rows;

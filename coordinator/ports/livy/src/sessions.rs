@@ -1,7 +1,4 @@
 //! `/sessions`: each Livy session is a session of its own in the registry.
-//!
-//! A session's id in the registry has two parts: a UUID that contains the session's number, and the user's name. So any
-//! node can find the session by its number alone.
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
@@ -12,47 +9,21 @@ use libra_front::gateway_keys::meaning_at_open;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::{LivySession, SessionRecord};
 use libra_proto::secrets;
-use libra_proto::types::SessionId;
 use libra_service::{
     ErrorCode, NewClientSession, Service, ServiceError, SessionFilter, SessionSnapshot,
     client_session_id, without_ignored,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
-use uuid::fmt::Hyphenated;
 
 use crate::body::Body;
 use crate::call::Call;
 use crate::lines::range;
+use crate::numbers::{new_number, number_of, prefix_of, uuid_of};
 use crate::refusal::Refusal;
 use crate::request::{IdOrName, NewSession, Window};
 
-/// The upper 64 bits of the UUID of each Livy session. They begin with `Livy` in ASCII.
-const UUID_PREFIX: u64 = 0x4c69_7679_0000_0000;
-/// Number of bits in a session number: few enough for all programs to read it, and enough to avoid random collisions.
-const NUMBER_BITS: u32 = 53;
 const MAX_NAME_BYTES: usize = 256;
-
-fn uuid_of(number: u64) -> String {
-    Uuid::from_u64_pair(UUID_PREFIX, number).to_string()
-}
-
-/// The beginning of the registry's id of the session with this number.
-pub(crate) fn prefix_of(number: u64) -> Option<SessionId> {
-    uuid_of(number).parse().ok()
-}
-
-fn new_number() -> u64 {
-    let (_, random) = Uuid::new_v4().as_u64_pair();
-    (random & ((1 << NUMBER_BITS) - 1)).max(1)
-}
-
-/// The number in the registry's id of a session; `None` if it is no Livy session.
-pub(crate) fn number_of(id: &str) -> Option<u64> {
-    let uuid = Uuid::try_parse(id.get(..Hyphenated::LENGTH)?).ok()?;
-    let (prefix, number) = uuid.as_u64_pair();
-    (prefix == UUID_PREFIX).then_some(number)
-}
 
 fn unknown(named: &IdOrName) -> ServiceError {
     ServiceError::new(ErrorCode::SessionNotFound, named.not_found())
@@ -344,17 +315,6 @@ fn view(session: &SessionSnapshot) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_number_leads_to_one_session() {
-        let (number, other) = (new_number(), new_number());
-        assert_ne!(number, other);
-        assert!((1..1 << NUMBER_BITS).contains(&number));
-        let id = client_session_id(&"ann".parse().unwrap(), &uuid_of(number)).unwrap();
-        assert_eq!(number_of(id.as_str()), Some(number));
-        assert_eq!(number_of(&Uuid::nil().to_string()), None);
-        assert!(uuid_of(number).as_str() < id.as_str());
-    }
 
     #[test]
     fn python_sessions_are_refused_with_a_hint() {

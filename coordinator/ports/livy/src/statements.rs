@@ -242,7 +242,7 @@ async fn find(
         },
         _ => error,
     })?;
-    if sessions::number_of(&found.record.session_id) == Some(session) {
+    if crate::numbers::number_of(&found.record.session_id) == Some(session) {
         Ok(found)
     } else {
         Err(unknown())
