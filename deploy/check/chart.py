@@ -208,7 +208,7 @@ def check_configuration(pods, config, folder, libra):
         for variable in container["env"]:
             source = variable.get("valueFrom", {})
             if "secretKeyRef" in source:
-                value = "sc://secret:15002/;token=x"
+                value = "sc://secret:15002/;token=x;use_ssl=false"
             elif source:
                 expect("pod-index" in source["fieldRef"]["fieldPath"], "the id is the ordinal")
                 value = str(id)

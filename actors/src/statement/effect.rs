@@ -165,8 +165,10 @@ pub async fn end_of_failed(
         Some(ErrorClass::ClientLost | ErrorClass::Interrupted) => return (Written::No, error),
         _ => {}
     }
-    let write = spark.stopped_write(&statement.operation_id).await;
-    let changes = write.ok().flatten().map(|it| it.changes);
+    let Ok(write) = spark.stopped_write(&statement.operation_id).await else {
+        return (Written::Unknown, error);
+    };
+    let changes = write.map(|it| it.changes);
     if changes == Some(VisibleChanges::InCommit) {
         let message = format!(
             "the write has failed after its commit had begun: {}",

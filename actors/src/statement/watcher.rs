@@ -280,6 +280,14 @@ impl Watcher {
                 }
                 None
             }
+            // Spark had finished the operation, and has forgotten it since.
+            Some(OperationState::Unknown)
+                if has_left && forwarded.is_finished && self.statement.can_write() =>
+            {
+                let message = "Spark has run the operation, but no longer knows how it ended";
+                let error = ErrorClass::OutcomeUnknown.error(message);
+                Some((StatementState::Failed, Some(error)))
+            }
             // The operation has never reached Spark, so the statement can end. The client may send it again.
             Some(OperationState::Unknown) if has_left && forwarded.reattachable => {
                 Some(never_ran())

@@ -143,6 +143,7 @@ fn a_recovered_result_is_read_from_its_first_response() {
             Event::Failed(Failure::PositionLost),
             stop_in_spark(lost(
                 "Spark no longer has the part of the result that is missing here",
+                Written::Unknown,
             )),
             "LIBRA_RESULT_LOST",
         ),
@@ -504,7 +505,7 @@ fn what_cannot_be_stored_here_is_left_as_it_is_in_spark_and_what_is_damaged_is_n
         assert_eq!(action, Action::Leave { cause });
         let damaged = Failure::Damaged("a gap".to_owned());
         let action = machine.on(Event::Failed(damaged), at(2));
-        assert_eq!(action, stop_in_spark(lost("a gap")));
+        assert_eq!(action, stop_in_spark(lost("a gap", Written::Unknown)));
     }
 }
 
@@ -515,7 +516,7 @@ fn refused_credentials_end_a_new_statement_at_once() {
     let rejected = Failure::Rejected("no such token".into());
     let action = machine.on(Event::Failed(rejected), at(1));
     let error = ErrorClass::SparkUnreachable.error("no such token");
-    assert_eq!(action, finish(End::FailedInSpark(error)));
+    assert_eq!(action, finish(End::Failed(error, Written::No)));
 }
 
 /// How long, in ms, a running statement is retried if each attempt ends with `failure` after this number of
@@ -780,6 +781,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
             young,
             finish(lost(
                 "the statement ran to its end, but Spark no longer has its result",
+                Written::Yes,
             )),
         ),
         (

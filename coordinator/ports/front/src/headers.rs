@@ -84,13 +84,17 @@ fn query_of(uri: &Uri) -> form_urlencoded::Parse<'_> {
     form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
 }
 
-/// The user whom a request names with `X-Libra-User` or `?doAs=`.
+/// The user whom a request names with `X-Libra-User` or `?doAs=`. The drivers of Spark Connect and Flight SQL send the
+/// parameters of their URL as headers, so the header `doAs` counts too.
 ///
 /// # Errors
 /// When a name is not allowed, or the request has different ones.
 pub fn named_user(headers: &HeaderMap, uri: &Uri) -> Result<Option<UserName>, ServiceError> {
     let in_headers = headers.get_all(USER).into_iter();
     let in_headers = in_headers.map(|it| ("X-Libra-User", String::from_utf8_lossy(it.as_bytes())));
+    let from_driver = headers.get_all("doas").into_iter();
+    let in_headers =
+        in_headers.chain(from_driver.map(|it| (DO_AS, String::from_utf8_lossy(it.as_bytes()))));
     let in_query = query_of(uri).filter(|(name, _)| name.eq_ignore_ascii_case(DO_AS));
     let mut named = None;
     for (field, value) in in_headers.chain(in_query.map(|(_, value)| (DO_AS, value))) {
@@ -136,6 +140,11 @@ pub fn check_query(uri: &Uri, known: &[&str]) -> Result<(), ServiceError> {
     let is_known = |name: &str| {
         known.contains(&name) || name == HADOOP_USER || name.eq_ignore_ascii_case(DO_AS)
     };
+    if uri.path().contains(';') {
+        let message =
+            "Libra takes no parameters after `;` in a path; allowed: parameters after `?`";
+        return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
+    }
     let Some((name, _)) = query_of(uri).find(|(name, _)| !is_known(name)) else {
         return Ok(());
     };

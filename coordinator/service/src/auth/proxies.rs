@@ -188,13 +188,8 @@ impl Service {
         } else {
             record.external_groups()
         };
-        let groups = sorted_names(
-            in_directory
-                .as_deref()
-                .unwrap_or(last_seen)
-                .iter()
-                .chain(&record.own_groups),
-        );
+        let external = in_directory.iter().flatten().chain(last_seen);
+        let groups = sorted_names(external.chain(&record.own_groups));
         let role = if record.is_admin {
             Role::Admin
         } else {
@@ -231,7 +226,10 @@ impl Service {
         let identity = Identity {
             user: user.parse().map_err(ServiceError::internal)?,
             groups,
-            external: in_directory.map(|it| ExternalGroups::new(GroupSource::Ldap, &it)),
+            // The directory's groups must not replace those of an identity provider.
+            external: in_directory
+                .filter(|_| last_seen.is_empty())
+                .map(|it| ExternalGroups::new(GroupSource::Ldap, &it)),
             role,
             token_id: String::new(),
             proxy: Some(Arc::new(sender.clone())),

@@ -88,7 +88,7 @@ impl AgentWork {
     }
 
     /// The Idempotency-Key of a write. A model repeats a call whose answer was lost, and knows nothing of keys.
-    fn derived_key(&self, caller: &Caller) -> String {
+    fn derived_key(&self, caller: &Caller, group: &str) -> String {
         match self {
             Self::Execute {
                 sql,
@@ -101,6 +101,8 @@ impl AgentWork {
                     .filter(|it| **it != json!([]) && **it != json!({}));
                 let hash = body_hash(&json!([
                     caller.user.as_str(),
+                    // Two server groups can have different tables of the same name.
+                    group,
                     text,
                     parameters,
                     again.map(|it| it.0)
@@ -159,10 +161,10 @@ impl Service {
             }
             _ => caller.as_reader(),
         };
-        let idempotency_key = work.derived_key(&caller);
+        let group = self.group_for(&caller, agent.pool.as_deref().unwrap_or_default());
+        let idempotency_key = work.derived_key(&caller, &group);
         let (sql, parameters) = work.into_sql();
         check_stateless(&sql)?;
-        let group = self.group_for(&caller, agent.pool.as_deref().unwrap_or_default());
         // In an exclusive group, the session of this name owns the Spark server.
         let host = if self.is_exclusive(&group) {
             &format!("mcp-{group}")

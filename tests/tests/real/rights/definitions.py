@@ -97,6 +97,11 @@ def only_its_creator_drops_a_global_temporary_view():
     assert alice.catalog.dropGlobalTempView("shared")
 
 
+def explain_runs_nothing():
+    for run in USERS["bob"]:
+        fails(lambda: run("EXPLAIN EXECUTE IMMEDIATE 'SELECT 1'"), "EXPLAIN cannot take")
+
+
 def main():
     ADMIN("GRANT CREATE ON CATALOG spark_catalog TO alice")
     ALICE("CREATE SCHEMA IDENTIFIER('h' || 'r')")
@@ -112,6 +117,7 @@ def main():
         a_metric_view_has_the_rights_of_a_view,
         only_its_creator_drops_a_global_temporary_view,
         a_setting_from_before_rights_were_on_is_refused,
+        explain_runs_nothing,
     ]:
         try:
             check()

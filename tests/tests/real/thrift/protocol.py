@@ -1,7 +1,6 @@
 """PyHive and impyla on Libra's Thrift port. The arguments after those of `users.py`: the port, and the file of the CA."""
 
 import base64
-import os
 import re
 import ssl
 import sys
@@ -10,6 +9,7 @@ import uuid
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from fnmatch import fnmatchcase
+from importlib.util import find_spec
 from pathlib import Path
 
 from impala import dbapi as impyla
@@ -153,7 +153,7 @@ def a_setting_that_libra_cannot_obey_is_refused():
 
 def each_key_of_the_peer_was_judged():
     """A key that a new Spark adds fails this case until it has a rule."""
-    keys, jars = set(), Path(os.environ["SPARK_HOME"], "jars")
+    keys, jars = set(), Path(find_spec("pyspark").origin).with_name("jars")
     for name in "hive-common", "hive-jdbc", "spark-catalyst", "spark-hive":
         for jar in map(zipfile.ZipFile, jars.glob(f"{name}*.jar")):
             for entry in filter(re.compile(r"HiveConf|SQLConf\$\.|HiveUtils|jdbc/Hive|thriftserver/|hive/service").search, jar.namelist()):

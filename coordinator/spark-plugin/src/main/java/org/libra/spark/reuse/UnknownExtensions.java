@@ -19,7 +19,8 @@ public final class UnknownExtensions {
   private static final Set<String> KNOWN =
       Set.of(
           "io.delta.sql.DeltaSparkSessionExtension",
-          "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions");
+          "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+          "org.apache.spark.sql.ml.InternalFunctionRegistration");
 
   /** The extensions that Spark loads from the class path, without a setting. */
   private static final List<String> PROVIDED =

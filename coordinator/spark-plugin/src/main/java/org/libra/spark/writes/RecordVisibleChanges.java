@@ -19,12 +19,14 @@ import org.apache.spark.sql.connector.catalog.TableCapability;
 import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cancel.CancellableWrite.Phase;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkClasses;
@@ -66,10 +68,20 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     this.session = session;
   }
 
-  /** Records the call of a procedure, which Spark runs during the analysis. */
+  /** Sees the statements that Spark runs during the analysis, such as the call of a procedure. */
   public static final class BeforeAnalysis extends Rule<LogicalPlan> {
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
+      if (plan instanceof ExplainCommand explain
+          && explain
+              .logicalPlan()
+              .exists(it -> SparkClasses.isScriptOrExecuteImmediate(it.nodeName()))) {
+        throw Errors.raise(
+            "UNSUPPORTED_FEATURE",
+            "0A000",
+            "EXPLAIN cannot take EXECUTE IMMEDIATE, because Spark would run its statement. Explain"
+                + " that statement itself.");
+      }
       if (plan instanceof Call call && call.execute()) {
         VisibleChanges.noteScript();
         VisibleChanges.beginChange();
