@@ -235,7 +235,7 @@ struct ContextCheck {
     unusable: Option<Defect>,
     /// See [`Client::catalog_id`].
     catalog_id: Option<String>,
-    /// See [`Client::metastore_problem`].
+    /// Why the metastore is unavailable, as [`Client::metastore_problem`] reports it.
     metastore_problem: Option<String>,
 }
 

@@ -14,7 +14,7 @@ use crate::registry::{QueryContext, StatementError};
 use crate::spark::{DataType, data_type};
 use crate::sql::{Kind, next_token};
 
-/// Spark quotes and escapes values in several ways. So secrets are kept as their words, and the signs between those.
+/// Spark quotes and escapes values in several ways. So each secret is split into words and separators.
 #[derive(Debug, Default)]
 pub(super) struct StatementSecrets {
     words: HashSet<String>,

@@ -62,7 +62,7 @@ impl ServerRecord {
 }
 
 impl BatchRecord {
-    /// Where an operator finds the driver of the batch. Empty before the launch.
+    /// Returns the location of the batch's driver, for operators. It is empty before the launch.
     pub fn location(&self) -> String {
         describe_location(
             "",

@@ -145,7 +145,7 @@ impl Passwords {
         }
     }
 
-    /// Checks a name and a password. `None` if one of them is wrong, and the password was not right earlier.
+    /// Checks a name and a password. Returns `None` if the login is wrong, unless this is a former password of the user.
     ///
     /// # Errors
     /// When Libra allows no such name, the directory does not answer, or the client has guessed too often.

@@ -279,7 +279,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         : headers.get(LOCKS);
   }
 
-  /** Returns the local properties of a request, each with the value null, which clears it. */
+  /** Returns a map that clears all local properties of a request: each value is null. */
   private static Map<String, String> emptyProperties() {
     Map<String, String> properties = new HashMap<>();
     DriverContext.OPERATION_PROPERTIES.forEach(key -> properties.put(key, null));

@@ -105,7 +105,7 @@ public final class VisibleChanges {
     }
   }
 
-  /** Like {@link #update}, but throws if the operation must not change anything any more. */
+  /** Like {@link #update}, but throws if further changes by the operation are forbidden. */
   private static void begin(Consumer<VisibleChanges> change) {
     update(
         it -> {

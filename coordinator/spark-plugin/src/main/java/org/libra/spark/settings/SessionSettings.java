@@ -61,7 +61,7 @@ public final class SessionSettings {
         : verdict;
   }
 
-  /** Returns the session's settings that are not simply allowed, by key. */
+  /** Returns the session's settings that are locked or that block views, by key. */
   public static Map<String, Verdict> restricted(SparkSession session) {
     Map<String, Verdict> restricted = new TreeMap<>();
     Map<String, String> settings = session.sessionState().conf().settings();

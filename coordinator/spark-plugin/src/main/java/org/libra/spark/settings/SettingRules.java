@@ -19,7 +19,7 @@ import org.libra.spark.common.BoundedMaps;
  * {@code rules.txt}.
  */
 public final class SettingRules {
-  /** What a user who is no administrator may do with a setting. */
+  /** Says whether users other than administrators may change a setting. */
   public enum Access {
     ALLOWED,
     /** The user may change it, but can then read no view of another owner. */
