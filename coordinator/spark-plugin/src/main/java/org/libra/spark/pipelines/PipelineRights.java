@@ -91,7 +91,7 @@ final class PipelineRights {
     needs.addOptions(properties, caller);
     needs.addOptions(options, caller);
     String defaultFormat = session.sessionState().conf().defaultDataSourceName();
-    needs.provider(
+    needs.addProvider(
         table
             .format()
             .getOrElse(() -> properties.getOrDefault(TableCatalog.PROP_PROVIDER, defaultFormat)),

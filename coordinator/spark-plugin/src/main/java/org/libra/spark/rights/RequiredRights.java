@@ -4,11 +4,9 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
-import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -20,7 +18,6 @@ import org.apache.spark.sql.catalyst.analysis.ResolvedTempView;
 import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
-import org.apache.spark.sql.catalyst.catalog.CatalogUtils;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.expressions.Expression;
@@ -45,8 +42,6 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
-import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
-import org.apache.spark.sql.execution.command.AlterTableSetLocationCommand;
 import org.apache.spark.sql.execution.command.DropDatabaseCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.ShowColumnsCommand;
@@ -62,7 +57,6 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.sources.DataSourceRegister;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
@@ -71,7 +65,6 @@ import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
@@ -80,7 +73,6 @@ import org.libra.spark.settings.SettingRules;
 import org.libra.spark.streams.StreamedFiles;
 import org.libra.spark.views.GlobalTempViews;
 import org.libra.spark.views.MetricViews;
-import scala.Function1;
 import scala.Option;
 import scala.Product;
 import scala.Tuple2;
@@ -112,52 +104,12 @@ public final class RequiredRights {
 
   private static final Set<String> PATHS = Set.of("location", "path");
 
-  /** Matches the data source options that specify a data location. */
-  private static final Pattern SOURCE_OPTIONS =
-      Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
-
-  /** Matches the options that name another file or folder than that of the data. */
-  private static final Pattern FILE_OPTIONS =
-      Pattern.compile(
-          "avro\\.?Schema\\.?Url|rowValidationXSDPath|sourceArchiveDir", Pattern.CASE_INSENSITIVE);
-
-  /** Matches the classes of Hive's formats that read only the files in their table's folder. */
-  private static final Pattern HIVE_FORMATS =
-      Pattern.compile(
-          "org\\.apache\\.hadoop\\.(mapred\\.(Text|SequenceFile)|hive\\.ql\\.io\\."
-              + "(RCFile|avro\\.AvroContainer|orc\\.Orc|parquet\\.MapredParquet))InputFormat");
-
-  /** Matches the table and schema properties that specify a file location. */
-  private static final Pattern PLACES =
-      Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
-
   /**
    * The properties that determine what an Iceberg view reads, and with whose rights. Only
    * administrators may change them.
    */
   private static final Pattern VIEW_MEANING =
       Pattern.compile("view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner");
-
-  /**
-   * The data sources that keep their data at a known location: the table's folder, or a path or URL
-   * in the options. That location can be checked against PATH grants.
-   */
-  private static final Set<String> SOURCES_WITH_PLACE =
-      Set.of(
-          "avro",
-          "binaryfile",
-          "csv",
-          "delta",
-          "hive",
-          "hudi",
-          "iceberg",
-          "jdbc",
-          "json",
-          "orc",
-          "paimon",
-          "parquet",
-          "text",
-          "xml");
 
   private final SparkSession session;
   private final Grants grants;
@@ -171,11 +123,8 @@ public final class RequiredRights {
    */
   private int demanded;
 
-  /** How the command that is being added completes its paths; null for the session's default. */
-  private Locations locations;
-
-  /** The folder of the managed table whose partitions that command places; otherwise null. */
-  private Securable tableFolder;
+  /** Judges the paths and options of the command that is being added. */
+  private PathRights paths;
 
   private boolean hasViewOfOthers;
   private boolean hasMetricView;
@@ -183,6 +132,7 @@ public final class RequiredRights {
   public RequiredRights(SparkSession session, Grants grants) {
     this.session = session;
     this.grants = grants;
+    paths = new PathRights(session, this::need);
   }
 
   public boolean hasTables() {
@@ -315,9 +265,12 @@ public final class RequiredRights {
 
   /** Requires the PATH right on each location in the options or properties of a table. */
   public void addOptions(java.util.Map<String, String> options, Caller caller) {
-    Map<String, String> all = Map.from(CollectionConverters.asScala(options));
-    options(all, caller);
-    places(all, PLACES, caller);
+    paths.addTableOptions(Map.from(CollectionConverters.asScala(options)), caller);
+  }
+
+  /** Requires the PATH right on a data source that has no path or URL, such as Kafka. */
+  public void addProvider(String name, Caller caller) {
+    paths.addProvider(name, caller);
   }
 
   /**
@@ -523,16 +476,16 @@ public final class RequiredRights {
         table = it;
       } else if (value instanceof org.apache.spark.sql.execution.datasources.DataSource it) {
         isKnown = true;
-        addedOptions(it.options(), it.catalogTable(), caller);
+        paths.addNewOptions(it.options(), it.catalogTable(), caller);
         if (it.catalogTable().isDefined()) {
           table(it.catalogTable().get(), Right.SELECT, caller);
           if (StreamedFiles.removesFiles(it)) {
             table(it.catalogTable().get(), Right.MODIFY, caller);
           }
         } else {
-          options(it.options(), caller);
+          paths.addSourceOptions(it.options(), caller);
         }
-        StreamedFiles.archiveFolder(it).ifPresent(folder -> path(folder, caller));
+        StreamedFiles.archiveFolder(it).ifPresent(folder -> paths.addPath(folder, caller));
       }
     }
     if (catalog != null && identifier != null) {
@@ -571,21 +524,21 @@ public final class RequiredRights {
     }
     addFields(command, demand, caller);
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
-      addedOptions(insert.options(), insert.catalogTable(), caller);
+      paths.addNewOptions(insert.options(), insert.catalogTable(), caller);
       if (insert.catalogTable().isEmpty()) {
-        path(insert.outputPath().toString(), caller);
+        paths.addPath(insert.outputPath().toString(), caller);
       }
     } else if (command instanceof ShowColumnsCommand show && show.databaseName().isDefined()) {
       TableIdentifier table = new TableIdentifier(show.tableName().table(), show.databaseName());
       identifier(table, demand, "", caller);
     } else if (command instanceof CreateTempViewUsing view) {
-      options(view.options(), caller);
+      paths.addSourceOptions(view.options(), caller);
     } else if (command instanceof SaveIntoDataSourceCommand save) {
       Object source = save.dataSource();
-      provider(
+      paths.addProvider(
           source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
           caller);
-      options(save.options(), caller);
+      paths.addSourceOptions(save.options(), caller);
       if (TableFormats.isDeltaObject(source) && save.options().contains("path")) {
         recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY);
       }
@@ -601,9 +554,8 @@ public final class RequiredRights {
   }
 
   private void addFields(LogicalPlan command, Demand demand, Caller caller) {
-    Locations outer = locations;
-    Securable outerFolder = tableFolder;
-    selectLocations(command);
+    PathRights outer = paths;
+    paths = outer.forCommand(command);
     for (int i = 0; i < command.productArity(); i++) {
       String name = command.productElementName(i);
       // In SHOW COLUMNS, the schema is only a part of the table's name.
@@ -611,42 +563,7 @@ public final class RequiredRights {
         element(name, command.productElement(i), demand, caller);
       }
     }
-    locations = outer;
-    tableFolder = outerFolder;
-  }
-
-  /** Notes how Spark completes the paths of a command. */
-  private void selectLocations(LogicalPlan command) {
-    locations = null;
-    tableFolder = null;
-    TableIdentifier partitioned = null;
-    if (command instanceof AlterTableAddPartitionCommand add
-        && add.partitionSpecsAndLocs().exists(it -> it._2().isDefined())) {
-      partitioned = add.tableName();
-    } else if (command instanceof AlterTableSetLocationCommand set
-        && set.partitionSpec().isDefined()) {
-      partitioned = set.tableName();
-    } else if (SparkClasses.SCHEMA_LOCATION_COMMANDS.contains(command.nodeName())) {
-      locations = Locations.below(new Path(session.sessionState().conf().warehousePath()));
-    }
-    for (int i = 0; i < command.productArity(); i++) {
-      if (command.productElementName(i).equals("isLocal") && (Boolean) command.productElement(i)) {
-        locations = Locations.LOCAL;
-      }
-    }
-    if (partitioned != null) {
-      try {
-        CatalogTable table = catalog().getTableMetadata(partitioned);
-        Path folder = new Path(table.location());
-        locations = Locations.below(folder);
-        tableFolder =
-            table.tableType() == CatalogTableType.MANAGED()
-                ? Securable.path(folder.toString())
-                : null;
-      } catch (AnalysisException missing) {
-        throw Errors.throwUnchecked(missing);
-      }
-    }
+    paths = outer;
   }
 
   /** Returns whether the command is a DROP SCHEMA IF EXISTS that finds nothing to do. */
@@ -692,7 +609,7 @@ public final class RequiredRights {
       case "CreateDeltaTableCommand" -> {
         CatalogTable table = TableFormats.callGetterChain(command, "table");
         if (table.tableType() != CatalogTableType.MANAGED()) {
-          path(new Path(table.location()).toString(), caller);
+          paths.addPath(new Path(table.location()).toString(), caller);
         }
         if (!TableFormats.<Boolean>callGetterChain(command, "tableByPath")) {
           identifier(table.identifier(), demand, "", caller);
@@ -713,9 +630,9 @@ public final class RequiredRights {
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
         named(List.of("spark_catalog", schema, table.table()), demand, caller);
-        if (SOURCES_WITH_PLACE.contains(schema.toLowerCase(Locale.ROOT))) {
+        if (PathRights.hasKnownLocation(schema)) {
           // A name such as parquet.`x` may also mean the relative path x.
-          path(table.table(), caller);
+          paths.addPath(table.table(), caller);
         }
       }
       default -> {
@@ -761,7 +678,7 @@ public final class RequiredRights {
   /** Adds the rights for a stream's checkpoint folder, and for its sink if that is not a table. */
   private void addStream(WriteToStream stream, Caller caller) {
     if (!stream.deleteCheckpointOnStop()) {
-      path(stream.resolvedCheckpointLocation(), caller);
+      paths.addPath(stream.resolvedCheckpointLocation(), caller);
     }
     if (stream.catalogTable().isEmpty() && stream.catalogAndIdent().isEmpty()) {
       sink(stream.sink(), caller);
@@ -813,7 +730,7 @@ public final class RequiredRights {
     } else if (value instanceof Expression expression) {
       add(expression, caller);
     } else if (value instanceof String text && PATHS.contains(name)) {
-      path(text, caller);
+      paths.addPath(text, caller);
     } else if (value instanceof String schema && name.equals("databaseName")) {
       schema(schema, demand, caller);
     } else if (value instanceof TableIdentifier table) {
@@ -831,20 +748,19 @@ public final class RequiredRights {
       String schema = function.database().getOrElse(() -> catalog().getCurrentDatabase());
       schema(schema, new Demand(right, false), caller);
     } else if (value instanceof CatalogStorageFormat storage) {
-      storage(storage, CatalogStorageFormat.empty(), caller);
+      paths.addStorage(storage, CatalogStorageFormat.empty(), caller);
     } else if (value instanceof TableSpec table) {
       element("location", table.location(), demand, caller);
       element("provider", table.provider(), demand, caller);
       element("properties", table.properties(), demand, caller);
-      options(table.options(), caller);
-      places(table.options(), PLACES, caller);
+      paths.addTableOptions(table.options(), caller);
     } else if (value instanceof String provider && name.equals("provider") && demand.creates()) {
-      provider(provider, caller);
+      paths.addProvider(provider, caller);
     } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
-      options(properties, caller);
+      paths.addSourceOptions(properties, caller);
     } else if (value instanceof Map<?, ?> properties
         && (name.equals("properties") || name.equals("props"))) {
-      properties(properties, Option.empty(), caller);
+      paths.addProperties(properties, Option.empty(), caller);
     } else if (value instanceof Seq<?> parts
         && name.equals("table")
         && parts.nonEmpty()
@@ -877,7 +793,7 @@ public final class RequiredRights {
           demand,
           caller);
     } else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
-      path(TableFormats.callGetterChain(target, "path"), caller);
+      paths.addPath(TableFormats.callGetterChain(target, "path"), caller);
     } else if (target instanceof ResolvedIdentifier identifier) {
       named(identifier.catalog(), identifier.identifier(), demand, caller);
     } else if (target instanceof ResolvedPersistentView view) {
@@ -962,7 +878,7 @@ public final class RequiredRights {
         TableObjects.folder(
             plugin, Identifier.of(new String[] {table.database().get()}, named.table()));
     if (folder != null) {
-      path(folder, caller);
+      paths.addPath(folder, caller);
       return;
     }
     String owner = null;
@@ -1004,44 +920,15 @@ public final class RequiredRights {
     } catch (Exception notThere) {
       known = null;
     }
-    storage(
+    paths.addStorage(
         table.storage(), known == null ? CatalogStorageFormat.empty() : known.storage(), caller);
     if (known == null || demand.creates()) {
-      properties(table.properties(), Option.apply(known), caller);
+      paths.addProperties(table.properties(), Option.apply(known), caller);
     }
     if (known == null || !known.provider().equals(table.provider())) {
       element("provider", table.provider(), demand, caller);
     }
     identifier(name, demand, "", caller);
-  }
-
-  /**
-   * Adds the PATH rights for the locations in {@code storage} that differ from the existing ones in
-   * {@code known}.
-   */
-  private void storage(CatalogStorageFormat storage, CatalogStorageFormat known, Caller caller) {
-    if (!storage.locationUri().equals(known.locationUri())) {
-      element(
-          "location", storage.locationUri().map(CatalogUtils::URIToString), Demand.NONE, caller);
-    }
-    if (!storage.properties().equals(known.properties())) {
-      options(storage.properties(), caller);
-    }
-    if (!storage.inputFormat().equals(known.inputFormat())
-        && storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
-      need(Right.CODE, Securable.ALL_CODE, caller);
-    }
-  }
-
-  /**
-   * Requires the PATH right on a whole data source, such as Kafka, if the source has no path or URL
-   * that could be checked instead.
-   */
-  public void provider(String name, Caller caller) {
-    String source = name.toLowerCase(Locale.ROOT);
-    if (!SOURCES_WITH_PLACE.contains(source)) {
-      path("source:" + source, caller);
-    }
   }
 
   private void table(CatalogTable table, Right right, Caller caller) {
@@ -1080,11 +967,11 @@ public final class RequiredRights {
 
   private void table(LogicalRelation relation, Right right, Caller caller) {
     if (relation.relation() instanceof HadoopFsRelation files) {
-      addedOptions(files.options(), relation.catalogTable(), caller);
+      paths.addNewOptions(files.options(), relation.catalogTable(), caller);
     }
     if (relation.catalogTable().isDefined()) {
       table(relation.catalogTable().get(), right, caller);
-      StreamedFiles.outsideOfTable(relation).forEach(file -> path(file, caller));
+      StreamedFiles.outsideOfTable(relation).forEach(file -> paths.addPath(file, caller));
     } else if (StreamedFiles.lacksTableNameYet(relation)) {
       return;
     } else if (!(relation.relation() instanceof HadoopFsRelation files
@@ -1100,7 +987,7 @@ public final class RequiredRights {
   }
 
   private void table(DataSourceV2Relation relation, Right right, Caller caller) {
-    relation.options().forEach((key, value) -> option(key, value, caller));
+    relation.options().forEach((key, value) -> paths.addOption(key, value, caller));
     if (relation.catalog().isDefined() && relation.identifier().isDefined()) {
       Identifier identifier = relation.identifier().get();
       table(TableObjects.of(relation.catalog().get(), identifier, relation.table()), right, caller);
@@ -1117,11 +1004,11 @@ public final class RequiredRights {
     if (delta != null) {
       table(delta, Right.SELECT, caller);
     } else if (source instanceof HadoopFsRelation files) {
-      paths(files.location().rootPaths(), caller);
+      paths.addCompletedPaths(files.location().rootPaths(), caller);
     } else if (source instanceof FileTable files) {
-      paths(files.fileIndex().rootPaths(), caller);
+      paths.addCompletedPaths(files.fileIndex().rootPaths(), caller);
     } else if (source instanceof JDBCRelation database) {
-      path(database.jdbcOptions().url(), caller);
+      paths.addPath(database.jdbcOptions().url(), caller);
     } else if (SparkClasses.USER_CODE_NODES.contains(source.getClass().getSimpleName())) {
       need(Right.CODE, Securable.ALL_CODE, caller);
     } else if (!SparkClasses.SOURCES_WITHOUT_STORED_DATA.contains(
@@ -1134,77 +1021,11 @@ public final class RequiredRights {
     String text = sink.toString();
     String files = "FileSink[";
     if (text.startsWith(files)) {
-      path(text.substring(files.length(), text.length() - 1), caller);
+      paths.addPath(text.substring(files.length(), text.length() - 1), caller);
     } else if (TableFormats.deltaTable(sink) == null) {
       // A Delta sink is skipped here, because element() checks it as a field of the command.
       source(sink, caller);
     }
-  }
-
-  private void paths(Seq<Path> paths, Caller caller) {
-    // Spark has completed these paths, and expanded their globs.
-    CollectionConverters.asJava(paths)
-        .forEach(path -> need(Right.PATH, Securable.path(path.toString()), caller));
-  }
-
-  private void path(String url, Caller caller) {
-    for (Securable object : (locations == null ? sessionLocations() : locations).resolve(url)) {
-      // The owner of a managed table needs no grant for the table's own folder.
-      if (tableFolder == null
-          || !object.grantKeysOfSelfAndParents().contains(tableFolder.grantKey())) {
-        need(Right.PATH, object, caller);
-      }
-    }
-  }
-
-  private Locations sessionLocations() {
-    String own = session.sessionState().conf().getConfString("fs.defaultFS", null);
-    return own == null ? Locations.ofServer() : Locations.ofServer().and(own);
-  }
-
-  private void options(Map<?, ?> options, Caller caller) {
-    places(options, SOURCE_OPTIONS, caller);
-    addedOptions(options, Option.empty(), caller);
-  }
-
-  /** Checks new properties of a table, view or schema. Some formats use them as options. */
-  private void properties(Map<?, ?> properties, Option<CatalogTable> known, Caller caller) {
-    places(properties, PLACES, caller);
-    addedOptions(properties, known, caller);
-  }
-
-  /** Checks the options of a reader or writer, apart from those that its table has itself. */
-  private void addedOptions(Map<?, ?> options, Option<CatalogTable> table, Caller caller) {
-    for (var option : CollectionConverters.asJava(options).entrySet()) {
-      String key = option.getKey().toString();
-      Function1<Tuple2<String, String>, Object> isEqual =
-          it -> it._1().equalsIgnoreCase(key) && it._2().equals(option.getValue());
-      if (!table.exists(
-          it -> it.storage().properties().exists(isEqual) || it.properties().exists(isEqual))) {
-        option(key, String.valueOf(option.getValue()), caller);
-      }
-    }
-  }
-
-  private void option(String key, String value, Caller caller) {
-    SettingRules.Verdict verdict = SettingRules.ofOption(key);
-    if (FILE_OPTIONS.matcher(key).matches()) {
-      path(value, caller);
-    } else if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
-      refuse("set the property " + key + ", which decides what a view means", caller);
-    } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
-      refuse("use the option " + key + ", which " + verdict.reason(), caller);
-    }
-  }
-
-  private void places(Map<?, ?> settings, Pattern keys, Caller caller) {
-    CollectionConverters.asJava(settings)
-        .forEach(
-            (key, value) -> {
-              if (keys.matcher(key.toString()).matches()) {
-                path(value.toString(), caller);
-              }
-            });
   }
 
   private void schema(String name, Demand demand, Caller caller) {
