@@ -10,15 +10,23 @@ use super::ui;
 /// Spark's REST API reports the start and the end of a job this long after they happen.
 const DELAY: Duration = Duration::from_millis(100);
 
+/// The nodes of a physical plan whose rows become visible only after the last job. The tasks of other writers, such as
+/// JDBC, commit their own rows.
+const WRITERS_THAT_COMMIT_LAST: [&str; 3] = [
+    "Execute InsertIntoHadoopFsRelationCommand",
+    "Execute InsertIntoHiveTable",
+    "WriteFiles",
+];
+
 /// How the jobs of an operation have ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Jobs {
     /// The operation had no jobs.
     None,
-    /// The last job has failed, or was cancelled.
+    /// The last job has failed, or was cancelled, and its rows were not committed.
     Failed,
-    /// All jobs have succeeded.
-    Succeeded,
+    /// All jobs have succeeded, or the tasks of the last one may have committed rows.
+    MayHaveCommitted,
 }
 
 /// How the jobs of an ended operation have ended; `None` if this is still unknown after `limit`.
@@ -29,37 +37,58 @@ pub(super) async fn of_operation(
     limit: Duration,
 ) -> Option<Jobs> {
     let authority = ui_url.strip_prefix("http://")?;
-    let path = format!("/api/v1/applications/{app_id}/jobs");
     let deadline = Instant::now() + limit;
-    loop {
-        sleep(DELAY).await;
+    let get = |resource: String| async move {
+        let path = format!("/api/v1/applications/{app_id}/{resource}");
         let left = deadline.saturating_duration_since(Instant::now());
-        let body = ui::get(authority, &path, left).await?;
-        let jobs: Vec<Value> = serde_json::from_slice(&body).ok()?;
-        if let Some(jobs) = ended(&jobs, operation_id) {
-            return Some(jobs);
+        serde_json::from_slice::<Value>(&ui::get(authority, &path, left).await?).ok()
+    };
+    let failed_job = loop {
+        sleep(DELAY).await;
+        let jobs = get("jobs".to_owned()).await?;
+        let Some(job) = last_job(jobs.as_array()?, operation_id) else {
+            return Some(Jobs::None);
+        };
+        match job["status"].as_str()? {
+            "SUCCEEDED" => return Some(Jobs::MayHaveCommitted),
+            "FAILED" => break job["jobId"].clone(),
+            _ => {}
         }
+    };
+    let executions =
+        get("sql?details=false&planDescription=false&length=100000".to_owned()).await?;
+    let id = execution_of(executions.as_array()?, &failed_job)?;
+    let execution = get(format!("sql/{id}?planDescription=false")).await?;
+    let mut nodes = execution["nodes"].as_array()?.iter();
+    if nodes.any(|node| {
+        WRITERS_THAT_COMMIT_LAST
+            .iter()
+            .any(|it| node["nodeName"] == *it)
+    }) {
+        Some(Jobs::Failed)
+    } else {
+        Some(Jobs::MayHaveCommitted)
     }
 }
 
-/// How the jobs of an operation have ended; `None` while one of them runs. Spark Connect gives each job a tag
-/// with the id of its operation.
-fn ended(jobs: &[Value], operation_id: &str) -> Option<Jobs> {
+/// Spark Connect gives each job a tag with the id of its operation.
+fn last_job<'a>(jobs: &'a [Value], operation_id: &str) -> Option<&'a Value> {
     let tag = format!("_Operation_{operation_id}");
     let has_tag = |job: &&Value| {
         let mut tags = job["jobTags"].as_array().into_iter().flatten();
         tags.any(|it| it.as_str().is_some_and(|it| it.ends_with(&tag)))
     };
-    let last = jobs
-        .iter()
-        .filter(has_tag)
-        .max_by_key(|job| job["jobId"].as_u64());
-    match last.map(|job| job["status"].as_str().unwrap_or_default()) {
-        None => Some(Jobs::None),
-        Some("SUCCEEDED") => Some(Jobs::Succeeded),
-        Some("FAILED") => Some(Jobs::Failed),
-        Some(_) => None,
-    }
+    let own = jobs.iter().filter(has_tag);
+    own.max_by_key(|job| job["jobId"].as_u64())
+}
+
+/// The id of the SQL execution that a failed job belongs to. Spark's list of executions may still show the job as running.
+fn execution_of(executions: &[Value], job_id: &Value) -> Option<u64> {
+    let has_job = |execution: &&Value| {
+        let lists = ["failedJobIds", "runningJobIds"].map(|name| execution[name].as_array());
+        lists.into_iter().flatten().any(|ids| ids.contains(job_id))
+    };
+    executions.iter().find(has_job)?["id"].as_u64()
 }
 
 #[cfg(test)]
@@ -69,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_job_of_the_operation_tells() {
+    fn finds_the_last_job_of_an_operation() {
         let job = |id: u64, operation: &str, status: &str| {
             let tag = format!("SparkConnect_OperationTag_User_u_Session_s_Operation_{operation}");
             json!({"jobId": id, "status": status, "jobTags": ["other", tag]})
@@ -81,13 +110,9 @@ mod tests {
             job(6, "c", "RUNNING"),
             json!({"jobId": 9, "status": "SUCCEEDED"}),
         ];
-        for (operation, expected) in [
-            ("a", Some(Jobs::Failed)),
-            ("b", Some(Jobs::Succeeded)),
-            ("c", None),
-            ("d", Some(Jobs::None)),
-        ] {
-            assert_eq!(ended(&jobs, operation), expected, "{operation}");
+        for (operation, expected) in [("a", Some(5)), ("b", Some(4)), ("c", Some(6)), ("d", None)] {
+            let found = last_job(&jobs, operation).and_then(|job| job["jobId"].as_u64());
+            assert_eq!(found, expected, "{operation}");
         }
     }
 }

@@ -426,7 +426,7 @@ mod tests {
             ),
             (
                 Effect::Rows,
-                of(false, Some(Jobs::Succeeded)),
+                of(false, Some(Jobs::MayHaveCommitted)),
                 Stopped::Unclear,
             ),
             (Effect::Rows, of(false, None), Stopped::Unclear),

@@ -21,7 +21,7 @@ use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSessio
 
 use super::cleanup::{Cleaned, end_operation};
 use super::effect::{end_of_cancelled, end_of_failed};
-use super::machine::Intents;
+use super::machine::{Intents, Limits};
 use super::runner::{Outcome, Ports};
 
 /// Interval between status requests to Spark.
@@ -280,17 +280,8 @@ impl Watcher {
                 }
                 None
             }
-            // Spark had finished the operation, and has forgotten it since.
-            Some(OperationState::Unknown)
-                if has_left && forwarded.is_finished && self.statement.can_write() =>
-            {
-                let message = "Spark has run the operation, but no longer knows how it ended";
-                let error = ErrorClass::OutcomeUnknown.error(message);
-                Some((StatementState::Failed, Some(error)))
-            }
-            // The operation has never reached Spark, so the statement can end. The client may send it again.
-            Some(OperationState::Unknown) if has_left && forwarded.reattachable => {
-                Some(never_ran())
+            Some(OperationState::Unknown) if has_left => {
+                end_of_unknown_operation(&self.current_record(), self.ports.clock.now_ms())
             }
             Some(OperationState::Cancelled) => {
                 Some(end_of_cancelled(&self.spark, &self.statement, None).await)
@@ -375,11 +366,23 @@ fn with_lost_client(end: End, statement: &StatementRecord) -> End {
     (StatementState::Failed, Some(error))
 }
 
-/// The end of a statement whose client was lost before it had sent the operation to Spark.
-fn never_ran() -> End {
-    let message = "its client was lost before Spark had the operation: it never ran";
-    let error = ErrorClass::ClientLost.error(message);
-    (StatementState::Failed, Some(error))
+/// The end of a statement whose client is lost, and whose operation Spark does not know. Either Spark never got the
+/// operation, or it has forgotten it, for example while all coordinators were down.
+fn end_of_unknown_operation(statement: &StatementRecord, now_ms: u64) -> Option<End> {
+    let forwarded = statement.forwarded.as_ref()?;
+    let age_ms = now_ms.saturating_sub(statement.started_at_ms);
+    let may_be_forgotten = forwarded.is_finished || age_ms >= Limits::default().resend_within_ms;
+    let error = if may_be_forgotten && statement.can_write() {
+        ErrorClass::OutcomeUnknown
+            .error("Spark may have run the operation, but no longer knows how it ended")
+    } else if forwarded.reattachable {
+        // After this error the client may send the operation again.
+        ErrorClass::ClientLost
+            .error("its client was lost before Spark had the operation: it never ran")
+    } else {
+        return None;
+    };
+    Some((StatementState::Failed, Some(error)))
 }
 
 /// The end of a statement whose streaming query is in this state; `None` while the query runs.
@@ -407,5 +410,41 @@ fn end_of(state: OperationState) -> Option<End> {
         | OperationState::Unknown
         | OperationState::Running
         | OperationState::Terminating => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libra_proto::registry::Forwarded;
+
+    use super::*;
+
+    #[test]
+    fn a_write_that_spark_may_have_forgotten_has_an_unknown_outcome() {
+        let (minute, hour) = (60_000, 3_600_000);
+        for (code, is_finished, age_ms, expected) in [
+            ("DROP TABLE t", false, minute, ErrorClass::ClientLost),
+            ("DROP TABLE t", true, minute, ErrorClass::OutcomeUnknown),
+            ("DROP TABLE t", false, hour, ErrorClass::OutcomeUnknown),
+            ("SELECT 1", true, hour, ErrorClass::ClientLost),
+        ] {
+            let forwarded = Forwarded {
+                is_finished,
+                reattachable: true,
+                only_reads: code.starts_with("SELECT"),
+                ..Forwarded::default()
+            };
+            let statement = StatementRecord {
+                code: code.to_owned(),
+                forwarded: Some(forwarded.into()),
+                ..StatementRecord::default()
+            };
+            let (_, error) = end_of_unknown_operation(&statement, age_ms).unwrap();
+            assert_eq!(
+                error.unwrap().error_class,
+                expected.name(),
+                "{code} after {age_ms} ms"
+            );
+        }
     }
 }

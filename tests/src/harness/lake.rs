@@ -2,7 +2,7 @@
 //!
 //! `tests/lake.sh` installs the parts, and prints the variables that name them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ pub struct ObjectStore {
     pub proxy: StoreProxy,
     catalog_port: u16,
     _processes: [GroupProcess; 2],
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl ObjectStore {
@@ -98,8 +98,14 @@ impl ObjectStore {
             proxy: StoreProxy::start([minio_port, s3_port]).await?,
             catalog_port,
             _processes: [minio, process],
-            _dir: dir,
+            dir,
         })
+    }
+
+    /// Where `MinIO` has the objects of a bucket on disk.
+    #[must_use]
+    pub fn folder_of_bucket(&self, bucket: &str) -> PathBuf {
+        self.dir.path().join("minio").join(bucket)
     }
 
     async fn start_minio(dir: &Path) -> Result<(GroupProcess, u16)> {

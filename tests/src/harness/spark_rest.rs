@@ -55,6 +55,8 @@ struct Stage {
     num_tasks: u64,
     #[serde(default)]
     num_active_tasks: u64,
+    #[serde(default)]
+    num_complete_tasks: u64,
     /// Milliseconds.
     #[serde(default)]
     executor_run_time: u64,
@@ -232,6 +234,17 @@ impl SparkRest {
         let stages = self.active_stages().await?.into_iter();
         let of_pool = stages.filter(|stage| stage.scheduling_pool == pool);
         Ok(of_pool.map(|stage| stage.num_active_tasks).sum())
+    }
+
+    /// Whether a stage that still runs has completed a task.
+    ///
+    /// # Errors
+    /// If the UI does not respond, or returns something else.
+    pub async fn has_partly_completed_stage(&self) -> Result<bool> {
+        let stages = self.active_stages().await?;
+        Ok(stages
+            .iter()
+            .any(|it| it.num_complete_tasks > 0 && it.num_active_tasks > 0))
     }
 
     async fn active_stages(&self) -> Result<Vec<Stage>> {

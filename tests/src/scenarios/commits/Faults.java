@@ -5,23 +5,17 @@ import java.net.InetAddress;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import org.apache.hadoop.fs.FSDataOutputStream;
-import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.LocalFileSystem;
-import org.apache.hadoop.fs.Path;
-import org.apache.hadoop.fs.permission.FsPermission;
-import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.security.AccessControlException;
-import org.apache.hadoop.util.Progressable;
 import org.apache.spark.TaskContext;
 
-/** The real file systems, which ask `faults.py` whether a call of the driver is to fail. */
-public final class Faults {
+/** Asks `faults.py` whether a call of the driver to a file system is to fail. */
+final class Faults {
   private static final ThreadLocal<Boolean> IS_IN_STEP = ThreadLocal.withInitial(() -> false);
   private static Socket socket;
   private static BufferedReader answers;
 
-  private interface Call<T> {
+  interface Call<T> {
     T run() throws IOException;
   }
 
@@ -37,7 +31,7 @@ public final class Faults {
     return answers.readLine();
   }
 
-  private static <T> T step(FileSystem fs, String name, Object paths, Call<T> call)
+  static <T> T step(FileSystem fs, String name, Object paths, Call<T> call)
       throws IOException {
     if (IS_IN_STEP.get() || TaskContext.get() != null || !paths.toString().contains("/tables/")) {
       return call.run();
@@ -61,94 +55,6 @@ public final class Faults {
       return result;
     } finally {
       IS_IN_STEP.set(false);
-    }
-  }
-
-  public static final class Local extends LocalFileSystem {
-    @Override
-    public boolean rename(Path from, Path to) throws IOException {
-      return step(this, "rename", from + "\t" + to, () -> super.rename(from, to));
-    }
-
-    @Override
-    public boolean delete(Path path, boolean recursive) throws IOException {
-      return step(this, "delete", path, () -> super.delete(path, recursive));
-    }
-
-    @Override
-    public boolean mkdirs(Path path) throws IOException {
-      return step(this, "mkdirs", path, () -> super.mkdirs(path));
-    }
-
-    @Override
-    public FileStatus[] listStatus(Path path) throws IOException {
-      return step(this, "list", path, () -> super.listStatus(path));
-    }
-
-    @Override
-    public FileStatus getFileStatus(Path path) throws IOException {
-      return step(this, "status", path, () -> super.getFileStatus(path));
-    }
-
-    @Override
-    public FSDataOutputStream create(
-        Path path,
-        FsPermission mode,
-        boolean overwrite,
-        int buffer,
-        short copies,
-        long block,
-        Progressable progress)
-        throws IOException {
-      return step(
-          this,
-          "create",
-          path,
-          () -> super.create(path, mode, overwrite, buffer, copies, block, progress));
-    }
-  }
-
-  public static final class Hdfs extends DistributedFileSystem {
-    @Override
-    public boolean rename(Path from, Path to) throws IOException {
-      return step(this, "rename", from + "\t" + to, () -> super.rename(from, to));
-    }
-
-    @Override
-    public boolean delete(Path path, boolean recursive) throws IOException {
-      return step(this, "delete", path, () -> super.delete(path, recursive));
-    }
-
-    @Override
-    public boolean mkdirs(Path path) throws IOException {
-      return step(this, "mkdirs", path, () -> super.mkdirs(path));
-    }
-
-    @Override
-    public FileStatus[] listStatus(Path path) throws IOException {
-      return step(this, "list", path, () -> super.listStatus(path));
-    }
-
-    @Override
-    public FileStatus getFileStatus(Path path) throws IOException {
-      return step(this, "status", path, () -> super.getFileStatus(path));
-    }
-
-    @Override
-    public FSDataOutputStream create(
-        Path path,
-        FsPermission mode,
-        boolean overwrite,
-        int buffer,
-        short copies,
-        long block,
-        Progressable progress)
-        throws IOException {
-      return step(
-          this,
-          "create",
-          path,
-          () -> super.create(path, mode, overwrite, buffer, copies, block, progress));
     }
   }
 }

@@ -79,6 +79,20 @@ class LocalFiles:
         return [(it.name, *((None, None) if it.is_dir() else (stat.st_size, stat.st_mtime_ns))) for it, stat in entries]
 
 
+class Bucket(LocalFiles):
+    """The bucket `lake`, as MinIO has it on disk. Each object is a folder there."""
+
+    name = "s3a"
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.url = "s3a://lake/tables"
+
+    def list(self, folder):
+        # The objects with this ending are markers of folders.
+        return [it for it in super().list(folder) if not it[0].endswith("__XLDIR__")]
+
+
 class Hdfs:
     name = "hdfs"
 

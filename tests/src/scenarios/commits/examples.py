@@ -18,6 +18,11 @@ def three_partitions(libra, name):
     return table
 
 
+def number_of_first_change(steps):
+    """The number of the first request to the metastore that changes it."""
+    return [step.is_change for step in steps if step.service == "metastore"].index(True)
+
+
 def each_kind_of_statement_says_what_it_has_written(libra, *_):
     for code, written, error in [
         ("CREATE TABLE kinds (id INT, p INT) USING csv", "yes", ""),
@@ -79,14 +84,60 @@ def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(li
     table = three_partitions(libra, "dying")
     faults.arm(None)
     libra.rows(f"INSERT INTO {table} VALUES (4, 1), (4, 4)")
-    calls = [step for step in faults.steps if step.service == "metastore"]
-    faults.arm(Fault("metastore", next(n for n, step in enumerate(calls) if step.is_change), "before", True))
+    faults.arm(Fault("metastore", number_of_first_change(faults.steps), "before", True))
     end = libra.sql(f"INSERT INTO {table} VALUES (5, 1), (5, 5)")
     faults.arm(None)
     expect(end, "unknown", "LIBRA_OUTCOME_UNKNOWN")
     assert libra.rows(f"SELECT p FROM {table} WHERE id = 5") == [[1]]
     faults.arm(Fault("metastore", 0, "before", True))
     expect(libra.sql(f"INSERT INTO {table} VALUES (6, 1), (6, 6)"), "no", "Exception")
+
+
+def ddl_has_written_nothing_while_the_metastore_is_down(libra, faults, _):
+    table = three_partitions(libra, "outage")
+    faults.arm(Fault("metastore", 0, "before", True))
+    for code in [
+        "CREATE SCHEMA outage",
+        "DROP SCHEMA hdfs_tables CASCADE",
+        "ALTER SCHEMA hdfs_tables SET PROPERTIES (a = 1)",
+        "CREATE VIEW outage AS SELECT 1 AS id",
+        "CREATE FUNCTION outage() RETURNS INT RETURN 1",
+        f"CREATE TABLE outage LIKE {table}",
+        f"ALTER TABLE {table} RENAME TO {table}2",
+        f"TRUNCATE TABLE {table}",
+        f"DROP TABLE {table}",
+    ]:
+        end = libra.sql(code)
+        assert end.written == "no", f"{code}: {end}"
+
+
+def a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome(libra, faults, _):
+    """Hive's client repeats a request whose response is lost, and Spark then reports that the schema already exists."""
+    libra.rows("SHOW SCHEMAS")
+    faults.arm(None)
+    libra.rows("CREATE SCHEMA answered")
+    faults.arm(Fault("metastore", number_of_first_change(faults.steps), "after", False))
+    expect(libra.sql("CREATE SCHEMA unanswered"), "unknown", "LIBRA_OUTCOME_UNKNOWN")
+    assert libra.rows("SHOW SCHEMAS LIKE 'unanswered'") == [["unanswered"]]
+
+
+def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hdfs):
+    table = "hdfs_tables.moved"
+    insert = f"INSERT INTO {table} PARTITION (P = 'a:b', q) VALUES (1, 'c d')"
+    libra.rows(
+        f"CREATE TABLE {table} (id INT) PARTITIONED BY (P STRING, q STRING) STORED AS textfile",
+        f"ALTER TABLE {table} ADD PARTITION (p = 'a:b', q = 'c d') LOCATION '{hdfs.url}/elsewhere'",
+        insert,
+    )
+    faults.arm(None)
+    libra.rows(insert)
+    move = next(n for n, step in enumerate(faults.steps) if step.is_change)
+    calls_before_move = sum(step.service == "metastore" for step in faults.steps[:move])
+    for number, written, rows in [(calls_before_move - 1, "no", 2), (calls_before_move, "unknown", 3)]:
+        faults.arm(Fault("metastore", number, "before", True))
+        end = libra.sql(insert)
+        faults.arm(None)
+        assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), end
 
 
 def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
@@ -137,6 +188,9 @@ ALL = [
     each_kind_of_statement_says_what_it_has_written,
     other_ports_say_it_in_the_message,
     a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
+    ddl_has_written_nothing_while_the_metastore_is_down,
+    a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome,
+    hives_writer_is_judged_by_a_partition_outside_of_the_table,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,
     a_name_quota_leaves_no_folders,

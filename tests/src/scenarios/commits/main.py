@@ -11,12 +11,13 @@ import itertools
 import json
 import logging
 import random
+import re
 import sys
 import traceback
 import warnings
 
 import examples
-from clients import Hdfs, Libra, LocalFiles, data_files
+from clients import Bucket, Hdfs, Libra, LocalFiles, data_files
 from faults import Fault, Faults
 
 NO, UNKNOWN = "failures with `written: no`", "failures with `written: unknown`"
@@ -34,8 +35,8 @@ class Write:
     table: str
     # SQL, or a function of a PySpark session and the table's name.
     code: object
-    # The old rows that stay.
-    kept: list
+    # The old rows that stay. None for DDL, which adds no rows.
+    kept: list = None
 
 
 def overwrite_partitions(spark, table):
@@ -51,6 +52,13 @@ WRITES = [
     Write("create as", None, f"CREATE TABLE {{table}} USING parquet PARTITIONED BY (p) AS {QUERY}", []),
     Write("Hive's overwrite", HIVE, f"INSERT OVERWRITE {{table}} {QUERY}", []),
     Write("Hive's append to partitions", HIVE_PARTITIONED, f"INSERT INTO {{table}} {QUERY}", OLD_ROWS),
+]
+DDL = [
+    Write("create", None, f"CREATE TABLE {{table}} {PARTITIONED}"),
+    Write("add partition", PARTITIONED, "ALTER TABLE {table} ADD PARTITION (p = 2)"),
+    Write("drop partitions", PARTITIONED, "ALTER TABLE {table} DROP PARTITION (p = 0), PARTITION (p = 1)"),
+    Write("add column", PLAIN, "ALTER TABLE {table} ADD COLUMN note STRING"),
+    Write("drop", PLAIN, "DROP TABLE {table}"),
 ]
 
 
@@ -78,7 +86,7 @@ class Series:
 
     def state(self):
         """The rows (None without a table), the partitions and the files."""
-        read = self.libra.sql(f"SELECT id, p FROM {self.table}")
+        read = self.libra.sql(f"SELECT * FROM {self.table}")
         assert read.has_succeeded or read.error.startswith("TABLE_OR_VIEW_NOT_FOUND"), read.error
         has_partitions = read.has_succeeded and "PARTITIONED" in (self.write.table or "PARTITIONED")
         # This fails for a table that CREATE TABLE AS has left without its partitions.
@@ -103,7 +111,8 @@ class Series:
 
     def judge(self, fault, end, steps, before, after):
         if end.has_succeeded:
-            is_right = end.written == "yes" and after[0] == sorted(self.write.kept + NEW_ROWS)
+            has_its_effect = after != before if self.write.kept is None else after[0] == sorted(self.write.kept + NEW_ROWS)
+            is_right = end.written == "yes" and has_its_effect
             return None if is_right else f"a success with `written: {end.written}` has left {after[0]}"
         if end.written == "no":
             return None if after == before else f"`written: no`, but {before} has become {after}"
@@ -124,11 +133,12 @@ class Series:
         rounds = collections.defaultdict(list)
         numbers = collections.Counter()
         # A commit begins by looking for the marker in its job's folder.
-        commit = next(n for n, it in enumerate(steps) if it.name == "status" and it.paths[0].endswith("/_temporary/job"))
+        is_commit = lambda step: step.name == "status" and step.paths[0].endswith("/_temporary/job")
+        commit = 0 if self.write.kept is None else next(n for n, step in enumerate(steps) if is_commit(step))
         for index, step in enumerate(steps):
-            kinds = [("before", True), ("after", True)] if step.is_change else [("before", True)]
+            kinds = [("before", True)] + [("after", True), ("after", False)] * step.is_change
             if step.service == "files":
-                kinds += [("before", False)] + [("after", False), ("refused", False)] * step.is_change
+                kinds += [("before", False)] + [("refused", False)] * step.is_change
             dice.shuffle(kinds)
             for turn, kind in enumerate(kinds):
                 is_early = step.is_change or (turn == 0 and (index >= commit or dice.random() < 0.15))
@@ -147,14 +157,17 @@ def main():
     warnings.simplefilter("ignore")
     faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
     libra = Libra(setup["ready"])
-    local, hdfs = LocalFiles(setup["folder"]), Hdfs(setup["hdfs"], setup["webHdfs"])
-    for files in (local, hdfs):
+    if "bucket" in setup:
+        stores = [Bucket(setup["bucket"])]
+    else:
+        stores = [LocalFiles(setup["folder"]), Hdfs(setup["hdfs"], setup["webHdfs"])]
+    for files in stores:
         libra.rows(f"CREATE SCHEMA {files.name}_tables LOCATION '{files.url}/schema'")
     counts, broken = collections.Counter(), []
 
     for example in examples.ALL if setup["examples"] else []:
         try:
-            example(libra, faults, hdfs)
+            example(libra, faults, stores[-1])
             counts["examples"] += 1
         except AssertionError:
             broken.append(f"{example.__name__}: {traceback.format_exc(limit=-2)}")
@@ -163,9 +176,12 @@ def main():
 
     dice = random.Random(setup["seed"])
     if setup["short"]:
-        chosen = [(dice.choice([local, hdfs]), write) for write in dice.sample(WRITES, 4)]
+        chosen = [(dice.choice(stores), write) for write in dice.sample(WRITES, 4)]
     else:
-        chosen = itertools.product([local, hdfs], WRITES)
+        chosen = list(itertools.product(stores, WRITES))
+    if "bucket" not in setup:
+        chosen += [(stores[0], write) for write in (dice.sample(DDL, 1) if setup["short"] else DDL)]
+    chosen = [(files, write) for files, write in chosen if re.search(setup["only"], f"{write.name} on {files.name}")]
     all_series = [Series(libra, faults, files, write) for files, write in chosen]
     counts["steps of the writes"] = sum(series.draw_faults(dice) for series in all_series)
     hit = set()

@@ -1,6 +1,6 @@
 //! Makes the file system or the metastore fail at each step of a write, and compares `written` with the table.
 //!
-//! This file starts the processes. `Faults.java` makes Spark's file systems ask `faults.py` before each call, and Spark
+//! This file starts the processes. `FaultyFileSystem.java` makes Spark's file systems ask `faults.py` before each call, and Spark
 //! reaches the metastore through `faults.py` too. `main.py` draws the failures, and `examples.py` has fixed ones.
 
 use std::collections::BTreeMap;
@@ -9,16 +9,23 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::future::try_join;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{Options, Scenario};
-use crate::harness::{GroupProcess, Libra, Metastore, SparkServer, Yarn, free_port, pyspark};
+use crate::harness::{
+    Catalog, GroupProcess, Libra, SparkBuilder, SparkServer, Yarn, free_port, pyspark,
+};
 use crate::report::Report;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/commits");
 const TIME_LIMIT: Duration = Duration::from_hours(2);
+
+/// A scheme, and the class of its file system below `org.apache.hadoop`.
+type FileSystem = (&'static str, &'static str);
+const LOCAL: FileSystem = ("file", "fs.LocalFileSystem");
+const HDFS: FileSystem = ("hdfs", "hdfs.DistributedFileSystem");
+const S3A: FileSystem = ("s3a", "fs.s3a.S3AFileSystem");
 
 /// The file system or the metastore fails in a write, on local files and on HDFS: 300 failures (short: 30).
 #[derive(Debug, clap::Args)]
@@ -26,6 +33,12 @@ pub(super) struct Commits {
     /// Leaves out the fixed examples.
     #[arg(long)]
     without_examples: bool,
+    /// Keeps the tables on s3a, and leaves out the examples and DDL. Needs what the scenario `lake` needs.
+    #[arg(long)]
+    lake: bool,
+    /// Only the writes whose name matches this regular expression, such as `overwrite on hdfs`.
+    #[arg(long, default_value = "")]
+    only: String,
 }
 
 /// The last line that `main.py` prints.
@@ -38,18 +51,34 @@ struct Outcome {
 impl Scenario for Commits {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let folder = tempfile::tempdir()?;
-        let classes = folder.path().join("classes");
-        compile_faults(&classes)?;
-        let (metastore, hdfs) = try_join(Metastore::start(), Yarn::start_only_hdfs()).await?;
+        let catalog = Catalog::start(self.lake).await?;
         let (files_port, proxy_port, spark_ready) =
             (free_port()?, free_port()?, folder.path().join("spark.json"));
         let count = options.count(30, 300);
-        let [hdfs_url, web_url] = hdfs.hdfs_urls();
-        let setup = json!({
-            "seed": options.seed, "count": count, "short": options.short, "examples": !self.without_examples,
-            "folder": folder.path(), "hdfs": hdfs_url, "webHdfs": web_url, "metastore": metastore.uri(),
+        let mut setup = json!({
+            "seed": options.seed, "count": count, "short": options.short, "only": self.only,
+            "examples": !self.without_examples && !self.lake, "folder": folder.path(), "metastore": catalog.metastore().uri(),
             "filesPort": files_port, "proxyPort": proxy_port, "ready": spark_ready,
         });
+        let classes = folder.path().join("classes");
+        let (spark, _hdfs) = match &catalog {
+            Catalog::Lake(lake) => {
+                setup["bucket"] = json!(lake.store.folder_of_bucket("lake"));
+                (
+                    with_faults(lake.spark(), &[S3A], &lake.jars, &classes)?,
+                    None,
+                )
+            }
+            Catalog::Local(metastore) => {
+                let hdfs = Yarn::start_only_hdfs().await?;
+                [setup["hdfs"], setup["webHdfs"]] = hdfs.hdfs_urls().map(|url| json!(url));
+                let spark = metastore.spark(SparkServer::builder());
+                (
+                    with_faults(spark, &[LOCAL, HDFS], "", &classes)?,
+                    Some(hdfs),
+                )
+            }
+        };
         // The script starts first, because Spark needs its proxy.
         let mut command = pyspark()?;
         command
@@ -60,11 +89,7 @@ impl Scenario for Commits {
         std::fs::create_dir_all(log)?;
         let mut script = GroupProcess::start("main.py", command, &log.join("commits.log"))?;
 
-        let spark = metastore
-            .spark(SparkServer::builder())
-            .class_path(&classes)
-            .conf("spark.hadoop.fs.file.impl", "Faults$Local")
-            .conf("spark.hadoop.fs.hdfs.impl", "Faults$Hdfs")
+        let spark = spark
             .conf("spark.hadoop.faults.port", &files_port.to_string())
             .conf(
                 "spark.hadoop.hive.metastore.uris",
@@ -104,11 +129,26 @@ impl Scenario for Commits {
     }
 }
 
-fn compile_faults(classes: &Path) -> Result<()> {
-    let jars = format!("{}/jars/*", std::env::var("SPARK_HOME")?);
+/// Compiles a subclass with faults for each file system into the folder `classes`, and makes Spark use it.
+fn with_faults(
+    mut spark: SparkBuilder,
+    file_systems: &[FileSystem],
+    more_jars: &str,
+    classes: &Path,
+) -> Result<SparkBuilder> {
+    let jars = format!("{}/jars/*:{more_jars}", std::env::var("SPARK_HOME")?);
     let mut javac = Command::new("javac");
     javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes);
+    std::fs::create_dir_all(classes)?;
+    for (scheme, superclass) in file_systems {
+        let class = format!("Faulty_{scheme}");
+        let source = include_str!("FaultyFileSystem.java").replace("FaultyFileSystem", &class);
+        let file = classes.join(format!("{class}.java"));
+        std::fs::write(&file, source.replace(LOCAL.1, superclass))?;
+        javac.arg(file);
+        spark = spark.conf(&format!("spark.hadoop.fs.{scheme}.impl"), &class);
+    }
     let compiled = javac.arg(format!("{SOURCES}/Faults.java")).output()?;
     ensure!(compiled.status.success(), "{compiled:?}");
-    Ok(())
+    Ok(spark.class_path(classes))
 }

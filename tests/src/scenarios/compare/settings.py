@@ -46,7 +46,7 @@ def other_values(key, default, session):
         session.conf.set(key, "no-such-value")
         session.conf.unset(key)
     except PySparkException as error:
-        if listed := re.search(r"should be one of ([\w, ]+)", str(error)):
+        if listed := re.search(r"should be one of ([\w, ]+)", str(error).replace("'", "")):
             # These need native libraries.
             return [it for it in listed[1].split(", ") if it not in (default, "lzo", "brotli")]
     return []

@@ -6,6 +6,7 @@
 //! `LIBRA_TEST_CHROMIUM`, a real Spark and the built binaries.
 
 mod console;
+mod locks;
 mod login;
 mod tour;
 

@@ -32,17 +32,12 @@ fn contains_all(text: &str, parts: &[&str]) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() -> Result<()> {
-    let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
-    let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
-    let (mut dying, other) = tokio::try_join!(start(), start())?;
-    let (dead, folder) = (
-        dying.endpoint(),
-        Path::new(&metastore.warehouse()).join("pay"),
-    );
-    let node = Libra::on(&dead).start().await?;
-    let api = &node.api;
+/// Creates the table `pay` in `folder`, and kills Spark while an OVERWRITE has moved the old files aside. Returns the job id.
+pub(crate) async fn kill_spark_in_commit(
+    api: &Api,
+    spark: &mut SparkServer,
+    folder: &Path,
+) -> Result<String> {
     for sql in [
         "CREATE TABLE pay USING parquet AS SELECT id FROM range(0, 10, 1, 1)",
         "CREATE TABLE pay_too USING parquet AS SELECT 1L AS id",
@@ -56,11 +51,34 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     let overwrite = Submit::sql("INSERT OVERWRITE pay SELECT id FROM range(0, 60, 1, 1)");
     let write = api.submit("default", &overwrite).await?.job_id;
     until("the first new file", TIME_LIMIT, || async {
-        let mut files = std::fs::read_dir(&folder)?.flatten();
+        let mut files = std::fs::read_dir(folder)?.flatten();
         Ok(files.any(|it| it.file_name().to_string_lossy().starts_with("slow")))
     })
     .await?;
-    dying.kill()?;
+    spark.kill()?;
+    Ok(write)
+}
+
+fn has_replaced_files(table: &Path) -> Result<bool> {
+    let mut folders = std::fs::read_dir(table.join("_temporary"))?.flatten();
+    let replaced = folders.find(|it| it.file_name().to_string_lossy().starts_with("replaced-"));
+    let mut files = std::fs::read_dir(replaced.context("no replaced files")?.path())?.flatten();
+    Ok(files.any(|it| std::fs::read(it.path()).is_ok_and(|bytes| bytes.starts_with(b"PAR1"))))
+}
+
+#[tokio::test]
+async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() -> Result<()> {
+    let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
+    let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
+    let (mut dying, other) = tokio::try_join!(start(), start())?;
+    let (dead, folder) = (
+        dying.endpoint(),
+        Path::new(&metastore.warehouse()).join("pay"),
+    );
+    let node = Libra::on(&dead).start().await?;
+    let api = &node.api;
+    let write = kill_spark_in_commit(api, &mut dying, &folder).await?;
+    ensure!(has_replaced_files(&folder)?, "the old files are lost");
     admin(&node, &format!("endpoints add {}", other.endpoint())).await?;
     let error = api
         .ended(&write, TIME_LIMIT)

@@ -1,6 +1,6 @@
 //! Two Spark servers that have the same tables.
 
-mod dead_writer;
+pub(crate) mod dead_writer;
 
 use std::path::Path;
 use std::process::Command;
@@ -66,7 +66,7 @@ async fn long_real_plain_spark_writes_the_same_rows_and_folders() -> Result<()> 
     run_cases(&places, "as_in_plain_spark").await
 }
 
-fn compile_file_system() -> Result<TempDir> {
+pub(crate) fn compile_file_system() -> Result<TempDir> {
     let classes = tempfile::tempdir()?;
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/catalog");
@@ -80,7 +80,7 @@ fn compile_file_system() -> Result<TempDir> {
     Ok(classes)
 }
 
-fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBuilder {
+pub(crate) fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBuilder {
     spark
         .class_path(classes.path())
         .conf("spark.hadoop.fs.file.impl", "SlowFileSystem")

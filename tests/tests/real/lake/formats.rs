@@ -41,6 +41,14 @@ async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> 
 }
 
 #[tokio::test]
+async fn real_pipelines_and_streams_on_delta_and_iceberg_run_as_their_user() -> Result<()> {
+    let lake = Lake::start().await?;
+    let spark = quick_spark(&lake).start().await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    run_users("real/lake/flows.py", &node, &[&tokens]).await
+}
+
+#[tokio::test]
 async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
     let lake = Lake::start().await?;
     let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";

@@ -41,6 +41,11 @@ async fn real_random_statements_on_an_object_store_are_no_worse_than_on_plain_sp
     passes("compare --lake").await
 }
 
+#[tokio::test]
+async fn real_a_failed_commit_on_an_object_store_says_what_it_has_written() -> Result<()> {
+    passes("commits --lake").await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_server_is_replaced_during_long_writes_to_delta() -> Result<()> {
     passes("server-groups --lake --steps long-writes,end").await

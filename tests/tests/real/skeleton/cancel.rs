@@ -1,7 +1,7 @@
 //! Cancelling statements that run and statements that wait.
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, Marker, SharedSpark, State, Submit};
+use libra_tests::harness::{Libra, Marker, SharedSpark, SparkServer, State, Submit, until};
 use libra_tests::scenarios;
 
 use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
@@ -93,4 +93,52 @@ async fn real_a_cancelled_insert_has_written_nothing() -> Result<()> {
         spark.endpoint
     );
     scenarios::run(&line).await?.passed()
+}
+
+/// Each task of a JDBC write commits its own rows. Those of a Parquet write do not.
+#[tokio::test]
+async fn long_real_without_the_plug_in_a_cancelled_jdbc_write_has_an_unknown_outcome() -> Result<()>
+{
+    let spark = SparkServer::builder().without_plugin().start().await?;
+    let (node, ui) = (Libra::on(&spark.endpoint()).start().await?, spark.rest()?);
+    let api = &node.api;
+    let submit =
+        async |sql: String| anyhow::Ok(api.submit("default", &Submit::sql(sql)).await?.job_id);
+    let database = "jdbc OPTIONS (url 'jdbc:derby:memory:db;create=true', dbtable 't')";
+    for (table, source, written, rows) in [
+        ("files", "parquet", "no", 1),
+        ("derby", database, "unknown", 2),
+    ] {
+        let create = submit(format!(
+            "CREATE TABLE {table} USING {source} AS SELECT 1L AS id"
+        ))
+        .await?;
+        assert_succeeded(&api.ended(&create, TIME_LIMIT).await?);
+        // The first task ends at once, and the second one sleeps.
+        let sleeps = "reflect('java.lang.Thread', 'sleep', id * 600000) IS NOT NULL";
+        let insert = submit(format!(
+            "INSERT INTO {table} SELECT id FROM range(0, 2, 1, 2) WHERE {sleeps}"
+        ))
+        .await?;
+        until("the first task to end", TIME_LIMIT, || {
+            ui.has_partly_completed_stage()
+        })
+        .await?;
+        api.cancel("default", &insert).await?;
+        api.ended(&insert, TIME_LIMIT).await?;
+        let ended = api
+            .get(&format!("/api/v1/statements/{insert}"))
+            .await?
+            .text();
+        assert!(
+            ended.contains(&format!(r#""written":"{written}""#)),
+            "{ended}"
+        );
+        let count = submit(format!(
+            "SELECT assert_true(count(*) = {rows}) FROM {table}"
+        ))
+        .await?;
+        assert_succeeded(&api.ended(&count, TIME_LIMIT).await?);
+    }
+    Ok(())
 }

@@ -288,6 +288,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
           && !replacesPartitions
           && replaced.isEmpty()
           && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
+        files.expectOtherWriters();
         folder.createPartitionFolders(files);
       }
       if (fileCommitter == null) {
@@ -296,6 +297,10 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         PrivateMembers.setOutputPath(fileCommitter, inCommit(fileCommitter.getOutputPath()));
       }
       super.commitJob(job, tasks);
+      LockedCommand command = LockedCommand.current();
+      if (command != null) {
+        command.afterJobCommit(root, job.getConfiguration());
+      }
       files.finish();
       isCommitted = true;
     } catch (Exception error) {

@@ -135,7 +135,7 @@ public final class VisibleChanges {
         });
   }
 
-  /** Call this before a command whose first change is reported by an event of the catalog. */
+  /** Call this before a command whose first change is a call to the catalog. */
   public static void beginCatalogCommand() {
     begin(it -> it.willCallCatalog = true);
   }
@@ -175,6 +175,20 @@ public final class VisibleChanges {
   /** Call this before each change of Spark's catalog. */
   public static void beginCatalogCall() {
     update(it -> it.openCatalogCalls++);
+  }
+
+  /** Call this if a call to the catalog has failed, and has certainly changed nothing. */
+  public static void failCatalogCallWithoutChange() {
+    update(it -> it.openCatalogCalls--);
+  }
+
+  /** Call this if a call to the catalog has failed after a change, or has lost its response. */
+  public static void failCatalogCallAfterChange() {
+    update(
+        it -> {
+          it.isInCommit = true;
+          it.mayHaveChanged = true;
+        });
   }
 
   /**

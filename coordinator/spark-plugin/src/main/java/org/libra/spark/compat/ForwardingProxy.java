@@ -55,7 +55,7 @@ public final class ForwardingProxy {
     return Proxy.isProxyClass(object.getClass());
   }
 
-  private static Object call(Object target, Method method, Object[] arguments) throws Throwable {
+  static Object call(Object target, Method method, Object[] arguments) throws Throwable {
     try {
       return method.invoke(target, arguments);
     } catch (InvocationTargetException failed) {

@@ -182,6 +182,9 @@ public final class SparkClasses {
 
   static final String HIVE_FUNCTION = "HiveFunctionWrapper";
 
+  /** The full name of the class of Spark's catalog, if its tables are in a Hive metastore. */
+  public static final String HIVE_CATALOG = "org.apache.spark.sql.hive.HiveExternalCatalog";
+
   /** The full name of the main class of Hive's metastore. */
   static final String METASTORE = "org.apache.hadoop.hive.metastore.HiveMetaStore";
 

@@ -171,7 +171,9 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
   private void addHiveInsert(LogicalPlan insert, CatalogTable table, LockedCommand locked) {
     boolean mayDelete = isSet(insert, "overwrite") || table.partitionColumnNames().nonEmpty();
     addInsert((V1WriteCommand) insert, table, mayDelete, locked);
-    locked.writesWithHive(table);
+    var staticPartitions =
+        CollectionConverters.asJava(((V1WriteCommand) insert).staticPartitions());
+    locked.writesWithHive(new HiveInsert(catalog().externalCatalog(), table, staticPartitions));
     // Spark's native writer can also append to Parquet and ORC tables, and takes no partition
     // locks. For these formats, lock the whole table exclusively if files may be deleted.
     boolean hasOtherWriter =

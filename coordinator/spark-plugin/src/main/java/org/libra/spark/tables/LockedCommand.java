@@ -24,7 +24,6 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
-import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
@@ -44,7 +43,6 @@ import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Runs a statement while holding its table locks, and then gives the changed tables new versions.
@@ -90,8 +88,8 @@ public final class LockedCommand implements ExternalCommandRunner {
   /** The metadata of the statement's target tables, as it was when the statement was planned. */
   private final List<CatalogTable> assumed = new ArrayList<>();
 
-  /** The table that Hive's writer changes; null for other statements. */
-  private CatalogTable writtenByHive;
+  /** Null unless the statement is a single INSERT with Hive's writer. */
+  private HiveInsert hiveInsert;
 
   private final List<ClusterLock> held = new CopyOnWriteArrayList<>();
 
@@ -117,8 +115,15 @@ public final class LockedCommand implements ExternalCommandRunner {
     publishesAtOnce = true;
   }
 
-  void writesWithHive(CatalogTable table) {
-    writtenByHive = table;
+  void writesWithHive(HiveInsert insert) {
+    hiveInsert = AddTableLocks.commands(plan).size() == 1 ? insert : null;
+  }
+
+  /** Call this when a job of the statement has moved its files into the given folder. */
+  public void afterJobCommit(Path folder, Configuration conf) throws IOException {
+    if (hiveInsert != null) {
+      hiveInsert.listTargets(folder, conf);
+    }
   }
 
   void changes(TableIdentifier table) {
@@ -275,43 +280,14 @@ public final class LockedCommand implements ExternalCommandRunner {
       runAfterStatement(
           () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
     }
-    FolderSnapshot before = snapshotForHive(conf);
-    List<String> partitions = before == null ? null : partitionsOfHiveTable();
     Runnable undo = VisibleChanges.undoOfNextCommit();
     try {
       TableVersions.runAndBumpVersions(changed, conf, () -> Dataset$.MODULE$.ofRows(session, plan));
     } catch (Exception error) {
-      if (before != null && before.isUnchanged(() -> partitions.equals(partitionsOfHiveTable()))) {
+      if (hiveInsert != null && hiveInsert.areTargetsUnchanged(conf)) {
         undo.run();
       }
       throw error;
-    }
-  }
-
-  private List<String> partitionsOfHiveTable() {
-    return writtenByHive.partitionColumnNames().isEmpty()
-        ? List.of()
-        : CollectionConverters.asJava(
-            catalog().listPartitionNames(writtenByHive.identifier(), Option.empty()));
-  }
-
-  /**
-   * Returns the files of the table if the statement is one INSERT with Hive's writer, and all its
-   * changes would show there. Else null.
-   */
-  private FolderSnapshot snapshotForHive(Configuration conf) throws IOException {
-    if (writtenByHive == null || AddTableLocks.commands(plan).size() > 1) {
-      return null;
-    }
-    Path folder = new Path(writtenByHive.location());
-    FolderSnapshot snapshot = FolderSnapshot.of(folder.getFileSystem(conf), folder);
-    try {
-      return snapshot != null
-              && TableVersions.hasAllFilesIn(folder, writtenByHive.identifier(), session)
-          ? snapshot
-          : null;
-    } catch (AnalysisException error) {
-      throw Errors.throwUnchecked(error);
     }
   }
 

@@ -5,6 +5,9 @@ import java.util.Locale;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.LeafNodeWithoutStats;
+import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
 import org.apache.spark.sql.catalyst.catalog.DropTableEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
@@ -17,11 +20,15 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCapability;
 import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
+import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
+import org.apache.spark.sql.execution.command.LeafRunnableCommand;
+import org.apache.spark.sql.execution.command.TruncateTableCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cancel.CancellableWrite.Phase;
 import org.libra.spark.cancel.VisibleChanges;
@@ -32,6 +39,7 @@ import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.TableSettings;
+import scala.Option;
 
 /**
  * Tells {@link VisibleChanges} about each command that is going to run, and about each change of
@@ -124,26 +132,56 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
         && WITHOUT_CHANGES.matcher(command.getClass().getSimpleName()).matches();
   }
 
-  private static void record(LogicalPlan command) {
+  private void record(LogicalPlan command) {
     String name = command.getClass().getSimpleName();
-    boolean isDelta = command.getClass().getName().startsWith(DeltaLogStore.DELTA_PACKAGE);
     if (isGuardedWrite(command)) {
       VisibleChanges.beginGuardedWrite();
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)
         && !(command instanceof CreateDataSourceTableAsSelectCommand)) {
       VisibleChanges.beginCatalogCommand();
+    } else if (hasMetastore() && changesOnlySessionCatalog(command)) {
+      VisibleChanges.beginCatalogCommand();
     } else if (command instanceof AlterTableAddPartitionCommand add
         && add.partitionSpecsAndLocs().size()
             > Integer.parseInt(SQLConf.get().getConfString("spark.sql.addPartitionInBatch.size"))) {
-      // Spark adds the partitions in batches, and the metastore can refuse a later batch.
+      // Spark adds the partitions in batches, and the catalog can refuse a later batch.
       VisibleChanges.beginChange();
     } else if (command instanceof ExternalCommandExecutor external
         ? external.runner().getClass().getName().startsWith("org.libra.")
-        : isDelta ? DeltaLogStore.isInstalled() : DDL.matcher(name).matches()) {
+        : isDelta(command) ? DeltaLogStore.isInstalled() : DDL.matcher(name).matches()) {
       VisibleChanges.beginUnseenCommand();
     } else {
       VisibleChanges.beginChange();
     }
+  }
+
+  private boolean hasMetastore() {
+    String catalog = session.sharedState().externalCatalog().unwrapped().getClass().getName();
+    return catalog.equals(SparkClasses.HIVE_CATALOG);
+  }
+
+  /** Returns whether the command is DDL whose first change is a call to Spark's own catalog. */
+  private static boolean changesOnlySessionCatalog(LogicalPlan command) {
+    if (!SparkClasses.isBuiltIn(command.getClass())
+        || !DDL.matcher(command.getClass().getSimpleName()).matches()
+        || command instanceof TruncateTableCommand) {
+      return false;
+    }
+    Option<Object> target = command.productIterator().find(LeafNodeWithoutStats.class::isInstance);
+    if (target.isEmpty()) {
+      return command instanceof LeafRunnableCommand
+          || command instanceof CreateViewCommand
+          || command instanceof AlterViewAsCommand;
+    }
+    if (target.get() instanceof ResolvedNamespace schema) {
+      return schema.catalog() instanceof V2SessionCatalog || isDelta(schema.catalog());
+    }
+    return target.get() instanceof ResolvedIdentifier name
+        && name.catalog() instanceof V2SessionCatalog;
+  }
+
+  private static boolean isDelta(Object commandOrCatalog) {
+    return commandOrCatalog.getClass().getName().startsWith(DeltaLogStore.DELTA_PACKAGE);
   }
 
   /** Returns whether the command changes nothing before a commit that the plug-in sees. */
@@ -176,11 +214,17 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
         : null;
   }
 
-  private static void watch(ExternalCatalogWithListener catalog) {
+  private void watch(ExternalCatalogWithListener catalog) {
     synchronized (WATCHED) {
-      if (WATCHED.add(catalog)) {
+      if (WATCHED.contains(catalog)) {
+        return;
+      }
+      if (hasMetastore()) {
+        MetastoreChanges.watch(catalog.unwrapped());
+      } else {
         catalog.addListener(RecordVisibleChanges::onCatalogEvent);
       }
+      WATCHED.add(catalog);
     }
   }
 

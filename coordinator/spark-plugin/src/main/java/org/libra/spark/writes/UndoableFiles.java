@@ -47,6 +47,7 @@ public final class UndoableFiles extends FilterFileSystem {
 
   private int replacedCount;
   private boolean isFinal;
+  private boolean isOnlyWriter = true;
 
   /**
    * Begins a commit. All paths must be qualified.
@@ -64,6 +65,14 @@ public final class UndoableFiles extends FilterFileSystem {
     this.checkLocks = checkLocks;
   }
 
+  /**
+   * Call this if other jobs can append to the table at the same time. An undo then deletes no
+   * folder that has files, because they could be another job's.
+   */
+  public void expectOtherWriters() {
+    isOnlyWriter = false;
+  }
+
   private boolean isVisible(Path path) {
     Path qualified = fs.makeQualified(path);
     return jobFolders.stream().noneMatch(folder -> Folders.isSameOrAncestor(folder, qualified));
@@ -79,7 +88,7 @@ public final class UndoableFiles extends FilterFileSystem {
     undos.push(
         () -> {
           if (fs.exists(to)) {
-            require(!fs.exists(from) && fs.delete(to, true), "remove " + to);
+            require(!fs.exists(from) && fs.delete(to, isOnlyWriter), "remove " + to);
           }
         });
     boolean isRenamed;
@@ -91,7 +100,7 @@ public final class UndoableFiles extends FilterFileSystem {
     }
     if (isRenamed) {
       undos.pop();
-      undos.push(() -> require(fs.delete(to, true), "remove " + to));
+      undos.push(() -> require(fs.delete(to, isOnlyWriter), "remove " + to));
     }
     return isRenamed;
   }

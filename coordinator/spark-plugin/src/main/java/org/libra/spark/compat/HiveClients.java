@@ -1,0 +1,128 @@
+package org.libra.spark.compat;
+
+import java.lang.invoke.MethodHandles;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
+import java.util.function.BooleanSupplier;
+import javassist.util.proxy.ProxyFactory;
+import javassist.util.proxy.ProxyObject;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.hive.HiveExternalCatalog;
+import org.apache.spark.sql.hive.client.HiveClient;
+import org.apache.spark.sql.hive.client.IsolatedClientLoader;
+import org.libra.spark.compat.ForwardingProxy.Handler;
+
+/**
+ * Intercepts the two clients between Spark's catalog and a Hive metastore. One <i>call</i> of
+ * Spark's {@code HiveClient} becomes several <i>requests</i> of Hive's Thrift client.
+ *
+ * <p>Load this class only if the catalog is Hive's: Spark can be built without Hive.
+ */
+public final class HiveClients {
+  private static final String THRIFT_BASED_CLIENT =
+      "org.apache.hadoop.hive.ql.metadata.SessionHiveMetaStoreClient";
+
+  /** Javassist defines a proxy class in the package of its superclass. */
+  static class ProxyBase {}
+
+  private final HiveExternalCatalog catalog;
+  private final HiveClient client;
+
+  /** Has the current connection. Spark holds its monitor during each call. */
+  private final IsolatedClientLoader loader;
+
+  public HiveClients(ExternalCatalog hiveCatalog) throws ReflectiveOperationException {
+    catalog = (HiveExternalCatalog) hiveCatalog;
+    client = catalog.client();
+    loader = (IsolatedClientLoader) field(client, "clientLoader").get(client);
+  }
+
+  /**
+   * Sends each later call to the handler. A proxy of the JDK cannot do that: it would wrap the
+   * checked exceptions that Scala does not declare, and users would get other errors.
+   */
+  public void interceptCalls(Handler handler) throws ReflectiveOperationException {
+    ProxyFactory factory = new ProxyFactory();
+    factory.setSuperclass(ProxyBase.class);
+    factory.setInterfaces(new Class<?>[] {HiveClient.class});
+    factory.setFilter(method -> Modifier.isAbstract(method.getModifiers()));
+    Class<?> type = factory.createClass(MethodHandles.lookup());
+    ProxyObject proxy = (ProxyObject) type.getDeclaredConstructor().newInstance();
+    proxy.setHandler(
+        (self, method, inherited, arguments) ->
+            handler.handle(
+                method, arguments, () -> ForwardingProxy.call(client, method, arguments)));
+    field(catalog, "client").set(catalog, proxy);
+  }
+
+  /** Returns the object whose monitor keeps other threads from using the connection. */
+  public Object connectionLock() {
+    return loader;
+  }
+
+  /**
+   * Sends each later request of the current connection to the handler, also after a reconnect. A
+   * connection keeps its first handler. The caller must hold {@link #connectionLock}.
+   *
+   * @return tells after a call whether the handler has seen all its requests. It has not if Hive
+   *     has replaced its client, or if the client is a vendor's, such as that of AWS Glue
+   */
+  public BooleanSupplier interceptRequests(Handler handler) {
+    Object hive = loader.cachedHive();
+    Object retrying = metastoreClientOf(hive);
+    if (retrying == null || !ForwardingProxy.isProxy(retrying)) {
+      return () -> false;
+    }
+    try {
+      Object retries = Proxy.getInvocationHandler(retrying);
+      Field base = field(retries, "base");
+      Object inner = base.get(retries);
+      if (inner.getClass().getName().equals(THRIFT_BASED_CLIENT)) {
+        base.set(retries, withInterceptedThriftClient(inner, handler));
+      } else if (!ForwardingProxy.isProxy(inner)) {
+        return () -> false;
+      }
+      return () -> metastoreClientOf(hive) == retrying;
+    } catch (ReflectiveOperationException otherHive) {
+      return () -> false;
+    }
+  }
+
+  /** Hive creates a new Thrift client at each reconnect, so each method looks for one first. */
+  private static Object withInterceptedThriftClient(Object metastoreClient, Handler handler)
+      throws NoSuchFieldException {
+    Field thrift = field(metastoreClient, "client");
+    Object[] intercepted = {null};
+    return ForwardingProxy.create(
+        metastoreClient,
+        (method, arguments, original) -> {
+          Object current = thrift.get(metastoreClient);
+          if (current != null && current != intercepted[0]) {
+            intercepted[0] = ForwardingProxy.create(current, handler);
+            thrift.set(metastoreClient, intercepted[0]);
+          }
+          return original.run();
+        });
+  }
+
+  private static Object metastoreClientOf(Object hive) {
+    try {
+      return hive == null ? null : field(hive, "metaStoreClient").get(hive);
+    } catch (ReflectiveOperationException otherHive) {
+      return null;
+    }
+  }
+
+  private static Field field(Object owner, String name) throws NoSuchFieldException {
+    for (Class<?> type = owner.getClass(); type != null; type = type.getSuperclass()) {
+      for (Field field : type.getDeclaredFields()) {
+        if (field.getName().equals(name)) {
+          field.setAccessible(true);
+          return field;
+        }
+      }
+    }
+    throw new NoSuchFieldException(owner.getClass().getName() + "." + name);
+  }
+}

@@ -1,0 +1,117 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
+import scala.Option;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds out whether a failed INSERT of Hive's writer has changed files.
+ *
+ * <p>That writer commits into a staging folder. Then Hive moves the files without a hook for the
+ * plug-in. So this class lists the target folders before the move, and again after a failure. It
+ * lists only the partitions that get rows, as Hive itself does.
+ */
+final class HiveInsert {
+  private final ExternalCatalog catalog;
+  private final CatalogTable table;
+  private final Map<String, String> staticPartitions = new HashMap<>();
+  private final Set<Path> targets = new HashSet<>();
+
+  /** The path, size and time of each file in {@link #targets}; null until the rows are staged. */
+  private volatile Set<String> filesBefore;
+
+  HiveInsert(ExternalCatalog catalog, CatalogTable table, Map<String, String> staticPartitions) {
+    this.catalog = catalog;
+    this.table = table;
+    staticPartitions.forEach(
+        (column, value) ->
+            this.staticPartitions.put(
+                column, value == null ? ExternalCatalogUtils.DEFAULT_PARTITION_NAME() : value));
+  }
+
+  /** Call this when the new files are in the folder {@code staging}, before Hive moves them. */
+  void listTargets(Path staging, Configuration conf) throws IOException {
+    addTargets(staging.getFileSystem(conf), staging, staticPartitions);
+    filesBefore = targetFiles(conf);
+  }
+
+  /** Returns false if a target has changed, or cannot be listed. */
+  boolean areTargetsUnchanged(Configuration conf) {
+    try {
+      return filesBefore != null && filesBefore.equals(targetFiles(conf));
+    } catch (IOException | RuntimeException unavailable) {
+      return false;
+    }
+  }
+
+  /** The staging folder has one level of folders for each dynamic partition column. */
+  private void addTargets(FileSystem fs, Path staged, Map<String, String> partition)
+      throws IOException {
+    Option<String> column = table.partitionColumnNames().find(it -> !partition.containsKey(it));
+    if (column.isEmpty()) {
+      addFoldersOf(partition);
+      return;
+    }
+    for (FileStatus entry : Folders.list(fs, staged)) {
+      String[] columnAndValue = entry.getPath().getName().split("=", 2);
+      if (entry.isDirectory() && columnAndValue.length == 2) {
+        Map<String, String> inner = new HashMap<>(partition);
+        inner.put(column.get(), ExternalCatalogUtils.unescapePathName(columnAndValue[1]));
+        addTargets(fs, entry.getPath(), inner);
+      }
+    }
+  }
+
+  /** Hive writes into the partition's present folder, or moves the partition to its default one. */
+  private void addFoldersOf(Map<String, String> partition) {
+    Path folder = new Path(table.location());
+    for (String column : CollectionConverters.asJava(table.partitionColumnNames())) {
+      String name = column.toLowerCase(Locale.ROOT);
+      folder =
+          new Path(
+              folder, ExternalCatalogUtils.getPartitionPathString(name, partition.get(column)));
+    }
+    targets.add(folder);
+    if (!partition.isEmpty()) {
+      var spec = scala.collection.immutable.Map.from(CollectionConverters.asScala(partition));
+      Option<CatalogTablePartition> present =
+          catalog.getPartitionOption(table.database(), table.identifier().table(), spec);
+      present.foreach(it -> targets.add(new Path(it.location())));
+    }
+  }
+
+  private Set<String> targetFiles(Configuration conf) throws IOException {
+    Set<String> files = new HashSet<>();
+    for (Path target : targets) {
+      addFiles(target.getFileSystem(conf), target, files);
+    }
+    return files;
+  }
+
+  private static void addFiles(FileSystem fs, Path folder, Set<String> files) throws IOException {
+    for (FileStatus entry : Folders.list(fs, folder)) {
+      Path path = entry.getPath();
+      if (Folders.isHidden(path.getName())) {
+        continue;
+      }
+      if (entry.isDirectory()) {
+        addFiles(fs, path, files);
+      } else {
+        files.add(path + " " + entry.getLen() + " " + entry.getModificationTime());
+      }
+    }
+  }
+}

@@ -1,0 +1,161 @@
+package org.libra.spark.writes;
+
+import java.lang.reflect.Method;
+import java.util.Arrays;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
+import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.compat.ForwardingProxy.OriginalCall;
+import org.libra.spark.compat.HiveClients;
+
+/**
+ * Tells {@link VisibleChanges} whether a failed call has changed a Hive metastore.
+ *
+ * <p>The call's error does not say that. Hive repeats a request whose response is lost, and reports
+ * only the last error. So a CREATE TABLE can create its table, and fail with "already exists".
+ */
+final class MetastoreChanges {
+  /** The methods of Spark's client that change nothing. An unknown method counts as a change. */
+  private static final Pattern READING_CALLS =
+      Pattern.compile(
+          "(get|list|validate).*|.*Exists|set(CurrentDatabase|Out|Info|Error)"
+              + "|addJar|newSession|userName|version|withHiveState");
+
+  /** The requests that change nothing. An unknown request counts as a change. */
+  private static final Pattern READING_REQUESTS =
+      Pattern.compile("(get|list_|partition_name_).*|set_ugi|shutdown|flushCache");
+
+  /** The responses with which the metastore refuses a request as a whole. */
+  private static final Set<String> REFUSALS =
+      Set.of("AlreadyExistsException", "InvalidObjectException", "NoSuchObjectException");
+
+  /** The threads in which Hive moves and deletes files. They can outlive a failed call. */
+  private static final Pattern LOADING_THREADS =
+      Pattern.compile("(load-dynamic-partitions|Move-Thread|Delete-Thread)-[0-9]+");
+
+  private static final long LOADING_THREADS_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
+
+  /** What the requests of one call have done, in rising order. */
+  private enum Effect {
+    NONE,
+    /** The metastore has answered with an error that it also uses after a partial change. */
+    REPORTED_ERROR,
+    POSSIBLE_CHANGE
+  }
+
+  private final HiveClients clients;
+
+  /** The effect of the call that holds the connection. */
+  private final AtomicReference<Effect> effect = new AtomicReference<>(Effect.NONE);
+
+  private MetastoreChanges(HiveClients clients) {
+    this.clients = clients;
+  }
+
+  /** Starts to record the changes of a catalog. Call this once for each catalog. */
+  static void watch(ExternalCatalog hiveCatalog) {
+    try {
+      HiveClients clients = new HiveClients(hiveCatalog);
+      clients.interceptCalls(new MetastoreChanges(clients)::onCall);
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("this version of Spark has another HiveClient", error);
+    }
+  }
+
+  private Object onCall(Method method, Object[] arguments, OriginalCall call) throws Throwable {
+    String name = method.getName();
+    if (READING_CALLS.matcher(name).matches()) {
+      return call.run();
+    }
+    boolean movesFiles = name.startsWith("load");
+    if (movesFiles) {
+      CancellableWrite.beginCommit();
+    }
+    Object result = change(call, movesFiles);
+    VisibleChanges.endCatalogCall(
+        name.equals("createTable") && arguments[0] instanceof CatalogTable table
+            ? table.database() + "." + table.identifier().table()
+            : null,
+        name.equals("dropTable") ? arguments[0] + "." + arguments[1] : null);
+    return result;
+  }
+
+  private Object change(OriginalCall call, boolean movesFiles) throws Throwable {
+    synchronized (clients.connectionLock()) {
+      BooleanSupplier hasSeenAllRequests = clients.interceptRequests(this::onRequest);
+      effect.set(Effect.NONE);
+      VisibleChanges.beginCatalogCall();
+      try {
+        return call.run();
+      } catch (Exception error) {
+        boolean isKnown =
+            (!movesFiles || awaitLoadingThreads()) && hasSeenAllRequests.getAsBoolean();
+        if (!isKnown) {
+          VisibleChanges.beginChange();
+        } else if (effect.get() == Effect.POSSIBLE_CHANGE) {
+          VisibleChanges.failCatalogCallAfterChange();
+        } else if (effect.get() == Effect.NONE) {
+          VisibleChanges.failCatalogCallWithoutChange();
+        }
+        throw error;
+      }
+    }
+  }
+
+  private Object onRequest(Method method, Object[] arguments, OriginalCall request)
+      throws Throwable {
+    if (READING_REQUESTS.matcher(method.getName()).matches()) {
+      return request.run();
+    }
+    Effect found = Effect.POSSIBLE_CHANGE;
+    try {
+      return request.run();
+    } catch (Exception error) {
+      if (error.getClass().getPackageName().equals("org.apache.hadoop.hive.metastore.api")) {
+        boolean isRefusal = REFUSALS.contains(error.getClass().getSimpleName());
+        found = isRefusal ? Effect.NONE : Effect.REPORTED_ERROR;
+      }
+      throw error;
+    } finally {
+      effect.accumulateAndGet(found, (one, other) -> one.compareTo(other) > 0 ? one : other);
+    }
+  }
+
+  /** Returns false if one of Hive's threads may still change files. */
+  private static boolean awaitLoadingThreads() {
+    long deadline = System.nanoTime() + LOADING_THREADS_TIMEOUT_NANOS;
+    try {
+      // These threads start further ones, so look again after each has ended.
+      for (Thread thread; (thread = anyLoadingThread()) != null; ) {
+        if (System.nanoTime() - deadline >= 0) {
+          return false;
+        }
+        thread.join(100);
+      }
+      return true;
+    } catch (InterruptedException cancelled) {
+      Thread.currentThread().interrupt();
+      return false;
+    }
+  }
+
+  /** Hive does not shut all its pools down after a failure. Their idle threads do not count. */
+  private static Thread anyLoadingThread() {
+    for (var entry : Thread.getAllStackTraces().entrySet()) {
+      boolean isIdle =
+          entry.getKey().getState() == Thread.State.WAITING
+              && Arrays.stream(entry.getValue())
+                  .anyMatch(frame -> frame.getMethodName().equals("getTask"));
+      if (!isIdle && LOADING_THREADS.matcher(entry.getKey().getName()).matches()) {
+        return entry.getKey();
+      }
+    }
+    return null;
+  }
+}
