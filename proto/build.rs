@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{FieldDescriptorProto, FileDescriptorProto};
+use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use tonic_prost_build::Builder;
 
 const PROTOS: &[&str] = &[
@@ -23,87 +23,53 @@ const PROTOS: &[&str] = &[
 /// The only file that server reflection describes: the operator's service.
 const REFLECTED: &str = "libra/admin/v1/admin.proto";
 
-/// The answers of the operator's service that `libra admin` writes as JSON.
-const AS_JSON: &[&str] = &[
-    "AvoidableLimit",
-    "BackupDone",
-    "BackupHeader",
-    "BatchAccepted",
-    "BatchEnded",
-    "BlockedSession",
-    "Build",
-    "CancelStatementsResponse",
-    "CancelledStatement",
-    "ClusterStatusResponse",
-    "ComponentDiagnosis",
-    "DiagnoseResponse",
-    "DiskDiagnosis",
-    "Endpoint",
-    "EndpointChanged",
-    "EndpointDiagnosis",
-    "EndpointRemoved",
-    "ExternalMember",
-    "FailedStarts",
-    "FsyncDiagnosis",
-    "GetSessionResponse",
-    "GetUserResponse",
-    "Grant",
-    "GrantsChanged",
-    "Group",
-    "GroupChanged",
-    "HandOverResponse",
-    "KeptSlot",
-    "LeaseDiagnosis",
-    "ListEndpointsResponse",
-    "ListGrantsResponse",
-    "ListGroupsResponse",
-    "ListLocksResponse",
-    "ListServerGroupsResponse",
-    "ListSessionsResponse",
-    "ListSettingsResponse",
-    "ListStatementsResponse",
-    "ListTokensResponse",
-    "ListUsersResponse",
-    "Member",
-    "Node",
-    "NodeRemoved",
-    "NodeStateChanged",
-    "Pool",
-    "PoolChanged",
-    "PoolRemoved",
-    "Promise",
-    "RaftDiagnosis",
-    "RebalanceSessionsResponse",
-    "RestoreResponse",
-    "Restored",
-    "Server",
-    "ServerGroup",
-    "ServerGroupChange",
-    "ServerGroupChanged",
-    "ServerGroupSample",
-    "ServerGroupSettings",
-    "Session",
-    "SessionCreated",
-    "SessionEnded",
-    "SessionMove",
-    "SessionMoved",
-    "SessionReset",
-    "Setting",
-    "SettingDiagnosis",
-    "SettingsChanged",
-    "Statement",
-    "StatementError",
-    "StatementResult",
-    "TableLock",
-    "Token",
-    "TokenCreated",
-    "TokenRevoked",
-    "Totals",
-    "User",
-    "UserChanged",
-    "UserWork",
-    "WaitingFor",
-    "WithheldGroup",
+/// The file whose messages get their JSON from the tables in `src/fields/`.
+const WITH_TABLES: &str = "libra/registry/v1/fields.proto";
+
+/// The events and the operator's messages can be written as JSON, except requests and these, which contain a `oneof`.
+const WITHOUT_JSON: &[&str] = &[
+    "BackupFrame",
+    "BackupResponse",
+    "Event",
+    "WatchEventsResponse",
+];
+
+/// The messages that REST also answers with, and their names in the OpenAPI document. Their comments are shown there.
+const IN_REST: &[(&str, &str)] = &[
+    ("BlockedSession", "BlockedSession"),
+    ("ChangeGroupResponse", "GroupChange"),
+    ("ChangeUserResponse", "UserChange"),
+    ("ExternalMember", "ExternalMember"),
+    ("FailedStarts", "FailedStarts"),
+    ("Group", "Group"),
+    ("HandOverResponse", "HandedOver"),
+    ("ListGroupsResponse", "GroupList"),
+    ("ListServerGroupsResponse", "ServerGroupList"),
+    ("ListUsersResponse", "UserList"),
+    ("ReplaceServersResponse", "Replacement"),
+    ("Server", "Server"),
+    ("ServerGroup", "ServerGroup"),
+    ("ServerGroupChange", "ServerGroupChange"),
+    ("ServerGroupSample", "ServerGroupSample"),
+    ("User", "User"),
+    ("UserWork", "UserWork"),
+];
+
+/// The texts and times of these messages that can be without a value.
+const OPTIONAL_IN_REST: &[&str] = &[
+    "ExternalMember.seen_at_ms",
+    "Group.role",
+    "Server.location",
+    "Server.outdated",
+    "Server.reason",
+    "Server.since_ms",
+    "Server.waits_for",
+    "ServerGroupChange.server",
+    "User.disabled_at_ms",
+    "User.disabled_by",
+    "User.external_seen_at_ms",
+    "User.external_source",
+    "User.last_used_at_ms",
 ];
 
 /// Fields whose form or name in JSON does not follow from their type.
@@ -132,6 +98,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Member.address", r#"rename = "grpc""#),
     ("Member.lag", r#"rename = "lagEntries""#),
     ("Node.lag", r#"rename = "lagEntries""#),
+    ("Pool.record", "flatten"),
+    ("PoolChanged.pool", "flatten"),
     ("RestoreResponse.info", r#"rename = "backup""#),
     (
         "Server.since_ms",
@@ -153,9 +121,6 @@ const NONE_IF_ZERO: &[&str] = &[
     "idle_timeout_ms",
     "index",
     "leader",
-    "max_read_bytes",
-    "max_run_seconds",
-    "max_running",
     "settings_version",
     "timeout_ms",
 ];
@@ -189,29 +154,55 @@ fn as_json(file: &FileDescriptorProto, mut builder: Builder) -> Builder {
         );
     }
     for message in &file.message_type {
-        if !AS_JSON.contains(&message.name()) {
-            continue;
+        let name = message.name();
+        if file.name() != WITH_TABLES && !name.ends_with("Request") && !WITHOUT_JSON.contains(&name)
+        {
+            builder = message_as_json(&format!("{package}.{name}"), message, builder);
         }
-        let path = format!("{package}.{}", message.name());
-        let derived = r#"#[derive(serde::Serialize)] #[serde(rename_all = "camelCase")]"#;
-        builder = builder.message_attribute(&path, derived);
-        for field in &message.field {
-            let name = format!("{}.{}", message.name(), field.name());
-            let exception = EXCEPTIONS.iter().find(|(excepted, _)| *excepted == name);
-            let form = exception
-                .map(|(_, form)| (*form).to_owned())
-                .or_else(|| form(field));
-            if let Some(form) = form {
-                let field = format!("{path}.{}", field.name());
-                builder = builder.field_attribute(field, format!("#[serde({form})]"));
-            }
+    }
+    builder
+}
+
+/// Derives the JSON of a message, and its OpenAPI schema if REST has the message.
+fn message_as_json(path: &str, message: &DescriptorProto, mut builder: Builder) -> Builder {
+    let derived = r#"#[derive(serde::Serialize)] #[serde(rename_all = "camelCase")]"#;
+    builder = builder.message_attribute(path, derived);
+    let in_rest = IN_REST.iter().find(|(name, _)| *name == message.name());
+    if let Some((_, schema)) = in_rest {
+        let derived = format!("#[derive(utoipa::ToSchema)] #[schema(as = {schema})]");
+        builder = builder.message_attribute(path, derived);
+    }
+    for field in &message.field {
+        let name = format!("{}.{}", message.name(), field.name());
+        let path = format!("{path}.{}", field.name());
+        let is_required = in_rest.is_some()
+            && !field.proto3_optional()
+            && !OPTIONAL_IN_REST.contains(&name.as_str());
+        let exception = EXCEPTIONS.iter().find(|(excepted, _)| *excepted == name);
+        let form = exception
+            .map(|(_, form)| (*form).to_owned())
+            .or_else(|| form(field, is_required));
+        if let Some(form) = &form {
+            builder = builder.field_attribute(&path, format!("#[serde({form})]"));
+        }
+        if in_rest.is_some() {
+            let shown_as = match form {
+                Some(form) if form.contains("json::time") => {
+                    "value_type = String, format = DateTime,"
+                }
+                _ if field.r#type() == Type::Enum => "value_type = String,",
+                _ => "",
+            };
+            let schema =
+                format!("#[schema({shown_as} required = {is_required}, nullable = false)]");
+            builder = builder.field_attribute(&path, schema);
         }
     }
     builder
 }
 
 /// The serde attribute that follows from a field's type and name. `None` if the default JSON format fits.
-fn form(field: &FieldDescriptorProto) -> Option<String> {
+fn form(field: &FieldDescriptorProto, is_required: bool) -> Option<String> {
     if field.label() == Label::Repeated || field.proto3_optional() {
         return None;
     }
@@ -235,7 +226,7 @@ fn form(field: &FieldDescriptorProto) -> Option<String> {
                 r#"serialize_with = "crate::json::word::<{words}, _>""#
             ))
         }
-        Type::String => Some(r#"serialize_with = "crate::json::known""#.to_owned()),
+        Type::String if !is_required => Some(r#"serialize_with = "crate::json::known""#.to_owned()),
         _ if NONE_IF_ZERO.contains(&name) => {
             Some(r#"serialize_with = "crate::json::known""#.to_owned())
         }
@@ -249,7 +240,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut builder = tonic_prost_build::configure();
     let shown = ["libra.admin.v1", "libra.events.v1"];
     let files = descriptors.file.iter();
-    for file in files.filter(|file| shown.contains(&file.package())) {
+    for file in files.filter(|file| shown.contains(&file.package()) || file.name() == WITH_TABLES) {
         builder = as_json(file, builder);
     }
     builder

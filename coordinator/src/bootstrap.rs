@@ -252,19 +252,9 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
     let present = registry.pools();
     let pairs = config.pools.iter().filter_map(|wanted| {
         let present = present.iter().find(|pool| pool.name == wanted.name)?;
-        // The file cannot contain the other fields.
-        let expected = PoolRecord {
-            weight: wanted.weight,
-            min_share: wanted.min_share,
-            scheduling_mode: wanted.scheduling_mode,
-            max_running: wanted.max_running,
-            reserved_slots: wanted.reserved_slots,
-            reserved_cores: wanted.reserved_cores,
-            preempt_after_ms: wanted.preempt_after_ms,
-            server_group: wanted.server_group.clone(),
-            ..present.clone()
-        };
-        (*present != expected).then_some((wanted, present))
+        let differs =
+            PoolRecord::allocation_fields().any(|it| (it.get)(wanted) != (it.get)(present));
+        differs.then_some((wanted, present))
     });
     let (file, present): (Vec<_>, Vec<_>) = pairs.unzip();
     if !file.is_empty() {

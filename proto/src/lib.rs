@@ -7,6 +7,7 @@
 //! - [`peer`]: the other messages between coordinators of one cluster.
 //! - [`events`]: the events of a cluster, for operators.
 //! - [`admin`]: the API for operators of a cluster.
+//! - [`fields`]: the tables of the settings of pools and server groups.
 //! - [`backup`]: the format of backup files.
 //! - [`json`]: the JSON format of the operator API's responses.
 //! - [`trace`]: W3C's trace context, and how spans are joined across nodes.
@@ -21,6 +22,7 @@
 
 pub mod backup;
 mod event;
+pub mod fields;
 pub mod json;
 mod nested;
 pub mod parameters;
@@ -41,9 +43,7 @@ pub mod spark {
 }
 
 /// Records and commands of the registry. Generated from the package `libra.registry.v1`.
-pub mod registry {
-    tonic::include_proto!("libra.registry.v1");
-}
+pub use libra::registry::v1 as registry;
 
 /// Records of the Raft log on disk, and calls between the members of the Raft group. Generated from the package
 /// `libra.raft.v1`.
@@ -67,6 +67,12 @@ pub use libra::peer::v1 as peer;
     reason = "generated code; the .proto files carry the comments"
 )]
 mod libra {
+    pub(crate) mod registry {
+        pub mod v1 {
+            tonic::include_proto!("libra.registry.v1");
+        }
+    }
+
     pub(crate) mod peer {
         pub mod v1 {
             tonic::include_proto!("libra.peer.v1");
@@ -82,6 +88,7 @@ mod libra {
     pub(crate) mod admin {
         pub mod v1 {
             pub use super::super::events::v1::{NodeState, StatementState};
+            pub use super::super::registry::v1::{SchedulingMode, ServerGroupSettings};
 
             tonic::include_proto!("libra.admin.v1");
 

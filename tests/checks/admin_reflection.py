@@ -209,23 +209,23 @@ def moves(node, other):
 
 
 def pools(node, rest):
-    made = node.call("SetPool", name="nightly", weight=2)
-    assert made.made and made.pool.weight == 2 and made.pool.min_share == 0, made
-    changed = node.call("SetPool", name="nightly", max_running=1)
-    assert not changed.made and changed.pool.weight == 2 and changed.pool.max_running == 1, changed
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetPool", name="nightly", weight=0)
+    made = node.call("SetPool", name="nightly", settings={"weight": "2"})
+    assert made.made and made.pool.record.weight == 2 and made.pool.record.min_share == 0, made
+    changed = node.call("SetPool", name="nightly", settings={"maxRunning": "1"})
+    assert not changed.made and changed.pool.record.weight == 2 and changed.pool.record.max_running == 1, changed
+    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetPool", name="nightly", settings={"weight": "0"})
     assert refused.fields == ["weight"], refused.fields
     paused = node.call("PausePool", name="nightly")
-    assert paused.changed and paused.pool.paused, paused
+    assert paused.changed and paused.pool.record.paused, paused
     assert not node.call("PausePool", name="nightly").changed
     queued = rest.submit("ann", "/* stub: rows=1 */ SELECT 5", wait=1, pool="nightly")
     assert queued["state"] == "queued", queued
-    listed = {p.name: p for p in node.call("ListPools").pools}
-    assert listed["nightly"].queued == 1 and listed["nightly"].paused, listed
+    listed = {p.record.name: p for p in node.call("ListPools").pools}
+    assert listed["nightly"].queued == 1 and listed["nightly"].record.paused, listed
     node.refused("FAILED_PRECONDITION", "POOL_IN_USE", "RemovePool", name="nightly")
     assert node.call("ResumePool", name="nightly").changed
     until("what was queued to run", lambda: rest.statement(queued["jobId"])["state"] == "succeeded")
-    until("the pool to be empty", lambda: not {p.name: p for p in node.call("ListPools", show=False).pools}["nightly"].running)
+    until("the pool to be empty", lambda: not {p.record.name: p for p in node.call("ListPools", show=False).pools}["nightly"].running)
     node.call("RemovePool", name="nightly")
     node.refused("NOT_FOUND", "POOL_NOT_FOUND", "PausePool", name="nightly")
     node.refused("FAILED_PRECONDITION", "POOL_PROTECTED", "RemovePool", name="default")
@@ -235,7 +235,7 @@ def server_groups(node):
     [listed] = node.call("ListServerGroups").server_groups
     assert listed.name == "default" and listed.servers and not listed.HasField("settings"), listed
     assert "interactive" in node.call("GetServerGroup", name="default").server_group.pools
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetServerGroup", name="bi", settings={"max": 2})
+    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetServerGroup", name="bi", settings={"max": "2"})
     assert refused.fields == ["spark.launch.master"], refused.fields
     assert not node.call("ReplaceServers", name="default").changed
     assert not node.call("RemoveServerGroup", name="default").changed
@@ -373,7 +373,7 @@ def events(nodes):
 def backup(node, fresh):
     before = {s.session_id: name_of(s, "state") for s in node.call("ListSessions").sessions}
     jobs = [s.job_id for s in node.call("ListStatements", limit=1000, show=False).statements]
-    pools_before = sorted(p.name for p in node.call("ListPools", show=False).pools)
+    pools_before = sorted(p.record.name for p in node.call("ListPools", show=False).pools)
     data, done, info = b"", None, None
     for part in node.stream("Backup", timeout=60):
         kind = part.WhichOneof("part")
@@ -415,7 +415,7 @@ def backup(node, fresh):
     after = {s.session_id for s in fresh.call("ListSessions").sessions}
     assert after == set(before), (before, after)
     assert [s.job_id for s in fresh.call("ListStatements", limit=1000, show=False).statements] == jobs
-    assert sorted(p.name for p in fresh.call("ListPools").pools) == pools_before
+    assert sorted(p.record.name for p in fresh.call("ListPools").pools) == pools_before
     try:
         restore(data, other_cluster=True)
         raise AssertionError("restored twice")

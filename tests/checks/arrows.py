@@ -45,7 +45,8 @@ MAY_DECLARE = {
 EDGE = {"axum", "clap", "tracing-subscriber", "utoipa"}
 # Crate: packages that its Cargo.toml must not name. Indirect dependencies are allowed: tonic needs axum and tokio.
 MAY_NOT_DECLARE = {
-    "libra-proto": EDGE | {"serde-saphyr", "reqwest", "tokio", "hyper", "ractor", "openraft", "sled"},
+    # It derives the OpenAPI schemas of the messages that REST shares with gRPC.
+    "libra-proto": EDGE - {"utoipa"} | {"serde-saphyr", "reqwest", "tokio", "hyper", "ractor", "openraft", "sled"},
     "libra-raft": EDGE | {"serde-saphyr", "reqwest", "ractor"},
     "libra-actors": EDGE | {"serde-saphyr", "reqwest", "openraft", "sled"},
     "libra-storage": EDGE | {"serde-saphyr", "reqwest", "ractor", "openraft", "sled"},

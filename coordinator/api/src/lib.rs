@@ -1,4 +1,5 @@
 //! Request and response bodies of the REST API. The server, `libra sql`, `libra top` and the tests share these types.
+//! For users, groups and server groups, REST answers with the messages of [`libra_proto::admin`].
 //! [`http_client`] is here because both the server and the command line need it.
 //!
 //! **Invariant:** nothing in this crate reads a clock, the registry or a file. Equal records of the registry give
@@ -6,6 +7,7 @@
 
 mod batch;
 mod batch_driver;
+mod change;
 mod cluster;
 mod driver;
 mod http;
@@ -17,7 +19,6 @@ mod profile;
 mod request;
 mod result;
 mod rights;
-mod server_group;
 mod session;
 mod setting;
 mod size;
@@ -25,13 +26,13 @@ mod statement;
 mod statement_list;
 mod time;
 mod usage;
-mod user;
 mod whole;
 
 pub use batch::{Batch, BatchList, BatchLog, BatchState, StoredFile, SubmitBatchRequest};
 pub use batch_driver::{
     BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, BatchPhase, LogLength, LogNode,
 };
+pub use change::{ChangePoolRequest, FieldChanges, PutPoolRequest, PutServerGroupRequest};
 pub use cluster::{Cluster, Node};
 pub use driver::{DriverPhase, DriverReport, DriverResponse};
 pub use http::http_client;
@@ -40,13 +41,9 @@ pub use moment::{ALLOWED_DURATIONS, ALLOWED_TIMES, parse_duration, parse_time};
 pub use pool::{Pool, PoolList, running_summary};
 pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
-pub use request::{ChangePoolRequest, CreateSessionRequest, PutPoolRequest, SubmitRequest};
+pub use request::{CreateSessionRequest, HandOverRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use rights::{Grant, GrantList, Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
-pub use server_group::{
-    BlockedSession, FailedStarts, Replacement, Server, ServerGroup, ServerGroupChange,
-    ServerGroupList, ServerGroupSample, ServerGroupSettings,
-};
 pub use session::{
     ActiveStatement, Application, Move, MoveBlocker, Owner, Reset, Session, SessionList,
     StatementCounts,
@@ -57,7 +54,3 @@ pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor, Writte
 pub use statement_list::StatementList;
 pub use time::Timestamp;
 pub use usage::{Usage, UsageList, UsageSum};
-pub use user::{
-    ExternalMember, Group, GroupChange, GroupList, HandOverRequest, HandedOver, User, UserChange,
-    UserList,
-};

@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use libra_proto::admin::SchedulingMode;
-use libra_proto::registry::{self, PoolRecord};
-use serde::{Deserialize, Serialize};
+use libra_proto::fields::FieldTable;
+use libra_proto::registry::PoolRecord;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value, json};
 
 use crate::Timestamp;
 
@@ -16,52 +17,14 @@ pub struct Pool {
     /// The pool's name.
     #[schema(example = "high-priority")]
     pub name: String,
-    /// The pool's share of the slots, relative to the weights of the other pools.
-    #[schema(example = 3)]
-    pub weight: u32,
-    /// Number of slots that the pool gets before any other pool gets more than its own `minShare`.
-    #[schema(example = 4)]
-    pub min_share: u32,
-    /// Order in which the pool's statements start. `FIFO`: in order of acceptance. `FAIR`: users take turns.
-    #[schema(value_type = String, example = "FAIR")]
-    pub scheduling_mode: SchedulingMode,
-    /// Maximum number of statements of this pool that run at the same time; missing if there is no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_running: Option<u32>,
-    /// Maximum run time of each statement, in seconds; missing if there is no limit. A statement that runs longer fails
-    /// with `LIBRA_LIMIT_EXCEEDED`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_run_seconds: Option<u32>,
-    /// Maximum number of bytes that each statement may read; missing if there is no limit. A statement that reads more
-    /// fails with `LIBRA_LIMIT_EXCEEDED`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_read_bytes: Option<u64>,
-    /// Number of slots of each Spark server that no other pool takes.
-    #[serde(default)]
-    pub reserved_slots: u32,
-    /// Number of cores of each Spark server that no other pool takes.
-    #[serde(default)]
-    pub reserved_cores: u32,
-    /// How long the pool waits for cores before tasks of other pools are killed; missing if they never are.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub preempt_after_seconds: Option<f64>,
-    /// The server group in which the pool's statements run.
-    #[schema(example = "default")]
-    #[serde(default)]
-    pub server_group: String,
-    /// The users who may use the pool. If no user and no group is listed, everybody may. Only administrators and
-    /// viewers see the lists of users and groups.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub users: Vec<String>,
-    /// The groups whose members may use the pool.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<String>,
-    /// The users whose statements run in this pool if they select none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub default_for_users: Vec<String>,
-    /// The groups whose members' statements run in this pool if they select none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub default_for_groups: Vec<String>,
+    /// Only administrators and viewers see the lists of users and groups.
+    #[serde(
+        flatten,
+        serialize_with = "write_settings",
+        deserialize_with = "read_settings"
+    )]
+    #[schema(inline)]
+    pub settings: PoolRecord,
     /// `active` or `paused`. A paused pool accepts statements, but starts none.
     #[schema(value_type = String, example = "active")]
     pub state: Cow<'static, str>,
@@ -88,29 +51,9 @@ impl Pool {
     /// Converts a pool's registry record. `queued` and `running` say how many of its statements are queued and
     /// running. [`Self::running_since`] and [`Self::waiting_for_core`] stay `None`.
     pub fn of(record: &PoolRecord, queued: u64, running: u64) -> Self {
-        let open_to = record.open_to.clone().unwrap_or_default();
-        let default_for = record.default_for.clone().unwrap_or_default();
         Self {
             name: record.name.clone(),
-            weight: record.weight,
-            min_share: record.min_share,
-            scheduling_mode: match record.scheduling_mode() {
-                registry::SchedulingMode::Fifo => SchedulingMode::Fifo,
-                registry::SchedulingMode::Unspecified | registry::SchedulingMode::Fair => {
-                    SchedulingMode::Fair
-                }
-            },
-            max_running: (record.max_running != 0).then_some(record.max_running),
-            max_run_seconds: (record.max_run_seconds != 0).then_some(record.max_run_seconds),
-            max_read_bytes: (record.max_read_bytes != 0).then_some(record.max_read_bytes),
-            reserved_slots: record.reserved_slots,
-            reserved_cores: record.reserved_cores,
-            preempt_after_seconds: record.preempt_after_seconds(),
-            server_group: record.group().to_owned(),
-            users: open_to.users,
-            groups: open_to.groups,
-            default_for_users: default_for.users,
-            default_for_groups: default_for.groups,
+            settings: record.clone(),
             state: if record.paused { "paused" } else { "active" }.into(),
             queued,
             running,
@@ -118,6 +61,25 @@ impl Pool {
             waiting_for_core: None,
         }
     }
+}
+
+/// Leaves out the settings without a value.
+fn write_settings<S: Serializer>(pool: &PoolRecord, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(
+        pool.values()
+            .filter(|(_, it)| !it.is_null() && *it != json!([])),
+    )
+}
+
+/// Ignores the settings that only a newer server knows.
+fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PoolRecord, D::Error> {
+    let mut pool = PoolRecord::default();
+    for (name, value) in Map::<String, Value>::deserialize(deserializer)? {
+        if let Some(field) = PoolRecord::field(&name) {
+            (field.set)(&mut pool, value);
+        }
+    }
+    Ok(pool)
 }
 
 /// Maximum number of pools that [`running_summary`] lists by name.

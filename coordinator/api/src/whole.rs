@@ -8,8 +8,8 @@ use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 const MAX_EXACT_DOUBLE: f64 = 9_007_199_254_740_992.0;
 
 /// A whole number from 0, written as `4` or `4.0`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Whole(u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct Whole(u64);
 
 struct WholeVisitor;
 
@@ -39,25 +39,12 @@ impl<'de> Deserialize<'de> for Whole {
     }
 }
 
-/// Reads a whole number.
-pub(crate) fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    Whole::deserialize(deserializer).map(|whole| whole.0)
-}
-
 /// Reads a whole number or null.
 pub(crate) fn whole_opt<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u64>, D::Error> {
     let whole = Option::<Whole>::deserialize(deserializer)?;
     Ok(whole.map(|whole| whole.0))
-}
-
-/// Reads a whole number or null, for fields where null and a missing field have different meanings: null gives
-/// `Some(None)`.
-pub(crate) fn whole_or_null<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Option<u64>>, D::Error> {
-    whole_opt(deserializer).map(Some)
 }
 
 #[cfg(test)]

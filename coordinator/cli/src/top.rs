@@ -132,10 +132,18 @@ fn pool(pool: &Pool, now: DateTime<Utc>) -> Fields {
             "LONGEST",
             Cell::number(since(pool.running_since, now)).optional(),
         ),
-        ("WEIGHT", Cell::number(pool.weight)),
-        ("MINSHARE", Cell::number(pool.min_share)),
-        ("MAX", Cell::number(or_empty(pool.max_running))),
-        ("ORDER", Cell::text(json_name(pool.scheduling_mode))),
+        ("WEIGHT", Cell::number(pool.settings.weight)),
+        ("MINSHARE", Cell::number(pool.settings.min_share)),
+        (
+            "MAX",
+            Cell::number(or_empty(
+                Some(pool.settings.max_running).filter(|it| *it != 0),
+            )),
+        ),
+        (
+            "ORDER",
+            Cell::text(json_name(pool.settings.scheduling_mode())),
+        ),
     ]
 }
 

@@ -1,5 +1,5 @@
 //! Reads pools in the format of Spark's `fairscheduler.xml`, with Spark's defaults: schedulingMode FIFO,
-//! weight 1, minShare 0. In addition, a pool may have a limit, reserves, preemption and a server group, which Spark ignores.
+//! weight 1, minShare 0. In addition, a pool may have limits, reserves, preemption and a server group, which Spark ignores.
 //!
 //! **Invariant:** if Spark would replace an invalid value with a default, Libra refuses the file instead, so that
 //! operators find mistakes at the start and not under load. Parts that Spark never reads only cause a warning.
@@ -7,36 +7,21 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use libra_proto::fields::Field;
 use libra_proto::registry::{PoolRecord, SchedulingMode};
-use libra_proto::types::{
-    PREEMPT_AFTER_ALLOWED, PoolName, ServerGroupName, default_reserve, preempt_after_ms,
-    stored_group,
-};
+use libra_proto::types::PoolName;
 use roxmltree::{Document, Node};
 
 use super::binder::shorten;
 use super::encoding::decoded;
 use super::error::{InvalidValue, Origin};
-use super::parse::{scheduling_mode, whole};
 
 /// Maximum size of an allocation file, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of pools in a file.
 const MAX_POOLS: usize = 1_000;
-/// Maximum value of each whole number.
-const MAX_NUMBER: u32 = 1_000_000;
 /// Maximum number of ignored parts that a warning lists.
 const MAX_NAMED: usize = 10;
-const POOL_ELEMENTS: [&str; 8] = [
-    "schedulingMode",
-    "weight",
-    "minShare",
-    "maxRunning",
-    "reservedSlots",
-    "reservedCores",
-    "preemptAfterSeconds",
-    "serverGroup",
-];
 /// Elements that only files of Hadoop YARN's fair scheduler have.
 const YARN_ELEMENTS: [&str; 7] = [
     "user",
@@ -180,7 +165,8 @@ impl AllocationReader<'_> {
             let problem = format!("pool `{name}` is given twice; allowed: once");
             self.mistake(node, problem);
         }
-        let mut pool = spark_pool(name.to_owned(), SchedulingMode::Fifo);
+        let mut pool = PoolRecord::named(name);
+        pool.set_scheduling_mode(SchedulingMode::Fifo);
         self.ignore_attributes(node, "pool");
         let mut present = Vec::new();
         for child in node.children() {
@@ -197,9 +183,9 @@ impl AllocationReader<'_> {
             } else if present.contains(&name) {
                 let problem = format!("<{name}> is given twice in one pool; allowed: once");
                 self.mistake(child, problem);
-            } else if POOL_ELEMENTS.contains(&name) {
+            } else if let Some(field) = PoolRecord::allocation_fields().find(|it| it.name == name) {
                 present.push(name);
-                self.value(&mut pool, child, name);
+                self.value(&mut pool, child, field);
             } else if child.is_element() {
                 self.ignore(child, format!("<{}>", shorten(name)));
             }
@@ -207,7 +193,8 @@ impl AllocationReader<'_> {
         self.pools.push(pool);
     }
 
-    fn value(&mut self, pool: &mut PoolRecord, node: Node<'_, '_>, name: &str) {
+    fn value(&mut self, pool: &mut PoolRecord, node: Node<'_, '_>, field: &Field<PoolRecord>) {
+        let name = field.name;
         self.ignore_attributes(node, name);
         if let Some(inner) = node.first_element_child() {
             let tag = shorten(inner.tag_name().name());
@@ -216,7 +203,7 @@ impl AllocationReader<'_> {
         }
         let texts = node.children().filter(Node::is_text);
         let text: String = texts.filter_map(|text| text.text()).collect();
-        if let Err(problem) = set(pool, name, text.trim()) {
+        if let Err(problem) = set(pool, field, text.trim()) {
             self.mistake(node, problem);
         }
     }
@@ -238,8 +225,7 @@ impl AllocationReader<'_> {
         if !self.pools.iter().any(|pool| pool.name == "default") {
             // The file does not define the pool `default`, so Libra adds it as a FAIR pool. If the pool were FIFO, a
             // file that only defines a pool for one team would make all other statements run one by one.
-            let default = spark_pool("default".to_owned(), SchedulingMode::Fair);
-            self.pools.push(default);
+            self.pools.push(PoolRecord::named("default"));
         }
         Ok(Allocations {
             pools: self.pools,
@@ -266,43 +252,19 @@ fn ignored_parts(ignored: &BTreeMap<String, u64>) -> Option<String> {
     } else {
         ""
     };
+    let elements: Vec<_> = PoolRecord::allocation_fields().map(|it| it.name).collect();
     (!named.is_empty()).then(|| {
         format!(
             "has parts that are ignored, as Spark does: {}{more}{format}; a pool has <{}>",
             named.join(", "),
-            POOL_ELEMENTS.join(">, <")
+            elements.join(">, <")
         )
     })
 }
 
-fn spark_pool(name: String, scheduling_mode: SchedulingMode) -> PoolRecord {
-    PoolRecord {
-        reserved_slots: default_reserve(&name),
-        reserved_cores: default_reserve(&name),
-        name,
-        weight: 1,
-        scheduling_mode: scheduling_mode.into(),
-        ..PoolRecord::default()
-    }
-}
-
-fn set(pool: &mut PoolRecord, name: &str, text: &str) -> Result<(), String> {
-    let number = |min| whole(text, min, MAX_NUMBER);
-    let bound = match name {
-        "schedulingMode" => scheduling_mode(text).map(|mode| pool.scheduling_mode = mode.into()),
-        "weight" => number(1).map(|n| pool.weight = n),
-        "minShare" => number(0).map(|n| pool.min_share = n),
-        "reservedSlots" => number(0).map(|n| pool.reserved_slots = n),
-        "reservedCores" => number(0).map(|n| pool.reserved_cores = n),
-        "preemptAfterSeconds" => (text.parse().ok().and_then(preempt_after_ms))
-            .map(|ms| pool.preempt_after_ms = Some(ms))
-            .ok_or_else(|| PREEMPT_AFTER_ALLOWED.to_owned()),
-        "serverGroup" => (text.parse::<ServerGroupName>())
-            .map(|group| pool.server_group = stored_group(group.as_str()))
-            .map_err(|it| it.allowed.to_owned()),
-        _ => number(1).map(|n| pool.max_running = n),
-    };
-    bound.map_err(|allowed| {
+fn set(pool: &mut PoolRecord, field: &Field<PoolRecord>, text: &str) -> Result<(), String> {
+    let name = field.name;
+    field.set_text(pool, text).map_err(|allowed| {
         let format = if name == "weight" && text.contains('.') && text.parse::<f64>().is_ok() {
             " in Spark's format (decimals belong to Hadoop YARN's fair scheduler)"
         } else {

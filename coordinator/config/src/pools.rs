@@ -1,7 +1,6 @@
 //! The pools of a new cluster without an allocation file.
 
-use libra_proto::registry::{PoolRecord, SchedulingMode};
-use libra_proto::types::default_reserve;
+use libra_proto::registry::PoolRecord;
 
 /// Name, weight and minShare of each default pool. All of these pools are FAIR, and have no limit for running
 /// statements.
@@ -17,13 +16,9 @@ pub fn default_pools() -> Vec<PoolRecord> {
     DEFAULT_POOLS
         .iter()
         .map(|(name, weight, min_share)| PoolRecord {
-            name: (*name).to_owned(),
             weight: *weight,
             min_share: *min_share,
-            scheduling_mode: SchedulingMode::Fair.into(),
-            reserved_slots: default_reserve(name),
-            reserved_cores: default_reserve(name),
-            ..PoolRecord::default()
+            ..PoolRecord::named(name)
         })
         .collect()
 }

@@ -2,25 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use libra_proto::fields::{Field, FieldTable};
 use libra_proto::registry::{Mode, ServerGroupSettings};
 use libra_proto::types::ServerGroupName;
 
 use super::launch::{Manager, launch_key};
-use super::parse::{whole, word};
 use super::settings::Config;
 
-/// Maximum of `min`, `max` and `spare`.
-const MAX_SERVERS: u32 = 1_000;
-const MAX_SLOTS: u32 = 100_000;
-/// Maximum of `idle-minutes` and `max-age-hours`.
-const MAX_TIME: f64 = 100_000.0;
 /// Maximum size of a group's Spark settings. The record of each server has a copy.
 const MAX_CONF_BYTES: usize = 64 << 10;
-/// The unit of `idle-minutes`.
-pub const MINUTE_MS: u64 = 60_000;
-/// The unit of `max-age-hours`.
-pub const HOUR_MS: u64 = 3_600_000;
-const KEYS: &str = "min, max, spare, idle-minutes, max-age-hours, slots, exclusive or config below the name of a group";
 
 /// A value with which a group cannot work.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,16 +19,6 @@ pub struct InvalidSetting {
     pub key: &'static str,
     pub value: String,
     pub allowed: String,
-}
-
-/// The settings of a group that names none.
-pub fn defaults() -> ServerGroupSettings {
-    ServerGroupSettings {
-        max: 4,
-        idle_ms: 10 * MINUTE_MS,
-        max_age_ms: 24 * HOUR_MS,
-        ..ServerGroupSettings::default()
-    }
 }
 
 /// What `spark.launch` and the session mode make of the group `default`. `None` = the fixed servers of `spark.remote`.
@@ -50,7 +30,7 @@ pub fn from_old_keys(config: &Config) -> Option<ServerGroupSettings> {
             .session
             .max_sessions
             .saturating_add(config.spark.launch.standby),
-        ..defaults()
+        ..ServerGroupSettings::defaults()
     })
 }
 
@@ -60,11 +40,13 @@ pub(super) fn bind(
     path: &str,
     value: &str,
 ) -> Result<(), String> {
-    let (name, key) = path.split_once('.').ok_or(KEYS)?;
+    let (name, key) = path.split_once('.').ok_or_else(allowed_keys)?;
     name.parse::<ServerGroupName>()
         .map_err(|it| format!("a group whose name matches {}", it.allowed))?;
     set(
-        groups.entry(name.to_owned()).or_insert_with(defaults),
+        groups
+            .entry(name.to_owned())
+            .or_insert_with(ServerGroupSettings::defaults),
         key,
         value,
     )
@@ -79,30 +61,14 @@ pub fn set(settings: &mut ServerGroupSettings, key: &str, value: &str) -> Result
         settings.conf.insert(launch_key(key)?, value.to_owned());
         return Ok(());
     }
-    match key.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
-        "min" => settings.min = whole(value, 0, MAX_SERVERS)?,
-        "max" => settings.max = whole(value, 1, MAX_SERVERS)?,
-        "spare" => settings.spare = whole(value, 0, MAX_SERVERS)?,
-        "slots" => settings.slots = whole(value, 0, MAX_SLOTS)?,
-        "exclusive" => settings.exclusive = word(value, &[("true", true), ("false", false)])?,
-        "idleminutes" => settings.idle_ms = millis(value, MINUTE_MS)?,
-        "maxagehours" if value.parse() == Ok(0.0) => settings.max_age_ms = 0,
-        "maxagehours" => {
-            settings.max_age_ms =
-                millis(value, HOUR_MS).map_err(|it| format!("0 for no limit, or {it}"))?
-        }
-        _ => return Err(KEYS.to_owned()),
-    }
-    Ok(())
+    let name = key.replace(['-', '_'], "");
+    let field = ServerGroupSettings::text_fields().find(|it| it.name.eq_ignore_ascii_case(&name));
+    field.ok_or_else(allowed_keys)?.set_text(settings, value)
 }
 
-fn millis(value: &str, unit_ms: u64) -> Result<u64, String> {
-    let number = value
-        .parse::<f64>()
-        .ok()
-        .filter(|it| (0.001..=MAX_TIME).contains(it));
-    let number = number.ok_or_else(|| format!("a number from 0.001 to {MAX_TIME}"))?;
-    Ok((number * unit_ms as f64).round() as u64)
+fn allowed_keys() -> String {
+    let keys: Vec<_> = ServerGroupSettings::text_fields().map(Field::key).collect();
+    format!("{} or config below the name of a group", keys.join(", "))
 }
 
 /// All Spark settings of a server whose own settings are `own`.

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use libra_proto::events::event::Kind;
 use libra_proto::events::{Event, NodeState, Position, ServerGroupChanged};
-use libra_proto::registry::{NodeRecord, SchedulingMode, SessionRecord};
+use libra_proto::registry::{NodeRecord, SessionRecord};
 use libra_proto::secrets;
-use libra_proto::types::{JobId, NodeId, group_name};
+use libra_proto::types::{JobId, NodeId};
 use libra_raft::{Events, Handle};
 use libra_service::BackgroundService;
 use prometheus::{IntCounterVec, Opts, Registry as Metrics};
@@ -276,31 +276,9 @@ impl EventLog {
                 tracing::info!(node_id, term, log_index, "node removed");
             }
             Kind::PoolChanged(it) => {
-                let (pool, weight, min_share) = (&it.name, it.weight, it.min_share);
-                let (max_running, paused) = (it.max_running, it.paused);
-                let (max_run_seconds, max_read_bytes) = (it.max_run_seconds, it.max_read_bytes);
-                let record = self.handle.view(|registry| registry.pool(pool).cloned());
-                let mode = match record.unwrap_or_default().scheduling_mode() {
-                    SchedulingMode::Fifo => "FIFO",
-                    SchedulingMode::Fair | SchedulingMode::Unspecified => "FAIR",
-                };
-                tracing::info!(
-                    pool,
-                    weight,
-                    min_share,
-                    mode,
-                    max_running,
-                    max_run_seconds,
-                    max_read_bytes,
-                    reserved_slots = it.reserved_slots,
-                    reserved_cores = it.reserved_cores,
-                    preempt_after_ms = it.preempt_after_ms,
-                    server_group = group_name(&it.server_group),
-                    paused,
-                    term,
-                    log_index,
-                    "pool set"
-                );
+                let pool = it.pool.as_ref().map(|pool| &pool.name);
+                let settings = serde_json::json!(it.pool);
+                tracing::info!(pool, %settings, term, log_index, "pool set");
             }
             Kind::PoolRemoved(it) => {
                 let pool = &it.name;

@@ -136,6 +136,14 @@ async fn members_that_are_set_for_a_pool_count_before_those_of_the_file() {
     let defaults = (ann.default_pool().await, ben.default_pool().await);
     assert_eq!(defaults, (json!("interactive"), json!("default")));
 
+    // A change of the groups keeps the users of the file.
+    let groups = r#"{"groups":["etl"],"defaultForGroups":["etl"]}"#;
+    let changed = admin.send(Method::PATCH, POOL, groups).await.json;
+    assert_eq!(
+        [&changed["users"], &changed["defaultForUsers"]],
+        [&json!(["ann"]); 2]
+    );
+
     let members = r#"{"users":[],"groups":["analysts"],"defaultForUsers":[],"defaultForGroups":["analysts"]}"#;
     let changed = admin.send(Method::PATCH, POOL, members).await;
     assert_eq!(changed.status, 200, "{}", changed.text());

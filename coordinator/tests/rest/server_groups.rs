@@ -1,7 +1,6 @@
 //! Server groups in REST and in the console. The tests play the leader and the drivers.
 
 use libra_config::Config;
-use libra_proto::admin::ServerGroupSettings;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
     Driver, Incarnation, Mode, NoteSessionState, OpenSession, PlaceSession, ScaleServerGroup,
@@ -10,7 +9,9 @@ use libra_proto::registry::{
 use libra_proto::secrets::REDACTED;
 use libra_proto::types::SERVER_GROUPS_LEVEL;
 use libra_rest::HttpOptions;
-use libra_service::{OtherSettings, end_failed_server, endpoints_of_file, put_server};
+use libra_service::{
+    FieldChanges, OtherSettings, end_failed_server, endpoints_of_file, put_server,
+};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -174,10 +175,8 @@ async fn a_refusal_names_field_and_value() {
 async fn changes_at_the_same_time_do_not_undo_each_other() {
     let node = node_with("{}").await;
     let (caller, name) = (node.service.caller(Instant::now()), "bi".parse().unwrap());
-    let changes = ["spark.a", "spark.b", "spark.c"].map(|key| ServerGroupSettings {
-        config: [(key.to_owned(), "1".to_owned())].into(),
-        ..ServerGroupSettings::default()
-    });
+    let changes = ["spark.a", "spark.b", "spark.c"]
+        .map(|key| FieldChanges::default().with("config", json!({ key: "1" })));
     let calls = changes.iter().map(|it| {
         node.service
             .put_server_group(&caller, &name, it, OtherSettings::KeepExcept(&[]))

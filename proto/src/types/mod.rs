@@ -38,9 +38,7 @@ pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LOCKS_FEATURE, LockAnswer, LockReport, QueuedLock};
-pub use reserves::{
-    PREEMPT_AFTER_ALLOWED, default_reserve, fit_reserves, free_for_pool, preempt_after_ms,
-};
+pub use reserves::{fit_reserves, free_for_pool};
 pub use reuse::ReuseRequest;
 pub use servers::{
     DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_endpoint, group_name, parked_endpoint,

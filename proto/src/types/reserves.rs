@@ -6,21 +6,6 @@ use std::cmp::Reverse;
 
 use crate::registry::PoolRecord;
 
-/// What `preemptAfterSeconds` may be, for error messages.
-pub const PREEMPT_AFTER_ALLOWED: &str = "a number of seconds from 0 to 1000000";
-
-/// The `reservedSlots` and `reservedCores` of a new pool with this name.
-pub fn default_reserve(pool: &str) -> u32 {
-    u32::from(pool == "interactive")
-}
-
-/// Converts a value of `preemptAfterSeconds` to milliseconds. `None` if the value is not allowed.
-pub fn preempt_after_ms(seconds: f64) -> Option<u32> {
-    (0.0..=1e6)
-        .contains(&seconds)
-        .then(|| (seconds * 1e3).round() as u32)
-}
-
 /// How many of a server's `free` slots a pool may take. `own_reserve` of them are kept for it, and `all_reserves` for all
 /// pools together. If there are too few for all reserves, each pool with a reserve may take them.
 pub fn free_for_pool(free: u32, own_reserve: u32, all_reserves: u32) -> u32 {

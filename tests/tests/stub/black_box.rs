@@ -253,7 +253,7 @@ async fn the_guides_pools_are_there_by_default() -> Result<()> {
     pools.sort_by(|a, b| a.name.cmp(&b.name));
     let seen: Vec<_> = pools
         .iter()
-        .map(|p| (&*p.name, p.weight, p.min_share))
+        .map(|p| (&*p.name, p.settings.weight, p.settings.min_share))
         .collect();
     let wanted = [
         ("default", 1, 2),
@@ -265,7 +265,7 @@ async fn the_guides_pools_are_there_by_default() -> Result<()> {
     assert!(
         pools
             .iter()
-            .all(|pool| pool.scheduling_mode == SchedulingMode::Fair)
+            .all(|pool| pool.settings.scheduling_mode() == SchedulingMode::Fair)
     );
     Ok(())
 }

@@ -22,7 +22,7 @@ fn with_pools(libra: LibraBuilder, file: &Path) -> LibraBuilder {
 async fn pools(api: &Api) -> Result<Vec<(String, u32, u32)>> {
     let pools = api.pools().await?.pools.into_iter();
     Ok(pools
-        .map(|pool| (pool.name, pool.weight, pool.min_share))
+        .map(|pool| (pool.name, pool.settings.weight, pool.settings.min_share))
         .collect())
 }
 

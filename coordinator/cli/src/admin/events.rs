@@ -362,9 +362,10 @@ impl EventView {
                     it.queue_time_ms
                 )
             }
-            Kind::PoolChanged(it) => {
+            Kind::PoolChanged(change) => {
+                let it = change.pool.clone().unwrap_or_default();
                 self.pool = Some(it.name.clone());
-                let how = if it.made { "made" } else { "set" };
+                let how = if change.made { "made" } else { "set" };
                 let paused = if it.paused { ", paused" } else { "" };
                 let group = match it.server_group.as_str() {
                     "" => String::new(),

@@ -24,6 +24,7 @@ mod events;
 #[cfg(test)]
 mod every_call_tests;
 mod explain;
+mod field_options;
 mod groups;
 mod locks;
 mod nodes;

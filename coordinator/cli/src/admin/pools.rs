@@ -3,21 +3,21 @@
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_proto::admin::{
-    ListPoolsRequest, Names, PausePoolRequest, Pool, RemovePoolRequest, ResumePoolRequest,
-    SchedulingMode, SetPoolRequest,
+    ListPoolsRequest, PausePoolRequest, Pool, RemovePoolRequest, ResumePoolRequest, SetPoolRequest,
 };
+use libra_proto::registry::{Members, PoolRecord};
 use serde::Serialize;
 
-use super::arguments::{SureArguments, WatchArguments, one_of};
+use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
+use super::field_options::FieldOptions;
 use crate::output::{
     Cell, Change, Fields, Page, Printable, Sink, bytes, json_name, or_empty, state, watch,
 };
 
 #[derive(Debug, Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process has one command")]
 pub(super) enum PoolsCommand {
     /// Lists the pools, by name.
     List(WatchArguments),
@@ -25,49 +25,8 @@ pub(super) enum PoolsCommand {
     Set {
         #[command(flatten)]
         pool: PoolArguments,
-        /// The pool's share relative to other pools, from 1 [new pools: 1].
-        #[arg(long, value_name = "NUMBER")]
-        weight: Option<u32>,
-        /// The slots the pool gets before other pools get more than their own minimum [new pools: 0].
-        #[arg(long, value_name = "NUMBER")]
-        min_share: Option<u32>,
-        /// The order of statements inside the pool [new pools: FAIR]. FIFO: as accepted. FAIR:
-        /// evenly between users, then between sessions.
-        #[arg(long, value_parser = one_of::<SchedulingMode>(), ignore_case = true)]
-        scheduling_mode: Option<SchedulingMode>,
-        /// The most statements of the pool that run at once; 0 = no limit.
-        #[arg(long, value_name = "NUMBER")]
-        max_running: Option<u32>,
-        /// The longest time that each statement may run; 0 = no limit.
-        #[arg(long, value_name = "SECONDS")]
-        max_run_seconds: Option<u32>,
-        /// The most bytes that each statement may read; 0 = no limit.
-        #[arg(long, value_name = "BYTES")]
-        max_read_bytes: Option<u64>,
-        /// The slots of each Spark server that no other pool takes [new pools: 0; interactive: 1].
-        #[arg(long, value_name = "NUMBER")]
-        reserved_slots: Option<u32>,
-        /// The cores of each Spark server that no other pool takes [new pools: 0; interactive: 1].
-        #[arg(long, value_name = "NUMBER")]
-        reserved_cores: Option<u32>,
-        /// How long the pool waits for cores before tasks of other pools are killed, or `never`.
-        #[arg(long, value_name = "SECONDS", value_parser = seconds_or_never)]
-        preempt_after_seconds: Option<f64>,
-        /// The server group in which the pool's statements run [new pools: default].
-        #[arg(long, value_name = "SERVER_GROUP")]
-        server_group: Option<String>,
-        /// The users who may use the pool, separated by commas. Without users and groups: everybody.
-        #[arg(long, value_name = "USERS", value_delimiter = ',')]
-        users: Option<Vec<String>>,
-        /// The groups that may use the pool, separated by commas.
-        #[arg(long, value_name = "GROUPS", value_delimiter = ',')]
-        groups: Option<Vec<String>>,
-        /// The users whose statements run in this pool if they select none.
-        #[arg(long, value_name = "USERS", value_delimiter = ',')]
-        default_for_users: Option<Vec<String>>,
-        /// The groups whose statements run in this pool if they select none.
-        #[arg(long, value_name = "GROUPS", value_delimiter = ',')]
-        default_for_groups: Option<Vec<String>>,
+        #[command(flatten)]
+        settings: FieldOptions<PoolRecord>,
     },
     /// Removes a pool that holds no statements.
     Remove {
@@ -106,37 +65,11 @@ pub(super) async fn pools(
         }
         PoolsCommand::Set {
             pool: PoolArguments { name },
-            weight,
-            min_share,
-            scheduling_mode,
-            max_running,
-            max_run_seconds,
-            max_read_bytes,
-            reserved_slots,
-            reserved_cores,
-            preempt_after_seconds,
-            server_group,
-            users,
-            groups,
-            default_for_users,
-            default_for_groups,
+            settings,
         } => {
             let request = SetPoolRequest {
                 name: name.clone(),
-                weight,
-                min_share,
-                scheduling_mode: scheduling_mode.map(Into::into),
-                max_running,
-                max_run_seconds,
-                max_read_bytes,
-                reserved_slots,
-                reserved_cores,
-                preempt_after_seconds,
-                server_group,
-                users: users.map(names),
-                groups: groups.map(names),
-                default_for_users: default_for_users.map(names),
-                default_for_groups: default_for_groups.map(names),
+                settings: settings.texts,
             };
             let response = call!(client, &format!("set pool {name}"), set_pool(request))?;
             let how = if response.made {
@@ -185,23 +118,6 @@ pub(super) async fn pools(
     sink.show(&Change::new(done, None, ChangedPool { pool }))
 }
 
-fn seconds_or_never(text: &str) -> Result<f64, &'static str> {
-    match text {
-        "never" => Ok(f64::INFINITY),
-        _ => text
-            .parse()
-            .map_err(|_| "allowed: a number of seconds, or `never`"),
-    }
-}
-
-/// Converts the value of an argument. An empty argument removes all names.
-fn names(list: Vec<String>) -> Names {
-    let names = list.into_iter().filter(|name| !name.is_empty());
-    Names {
-        names: names.collect(),
-    }
-}
-
 #[derive(Debug, Clone, Serialize)]
 struct Pools {
     pools: Vec<PoolView>,
@@ -222,7 +138,8 @@ struct PoolView {
 
 impl From<Pool> for PoolView {
     fn from(pool: Pool) -> Self {
-        let state = if pool.paused { "paused" } else { "active" };
+        let is_paused = pool.record.as_ref().is_some_and(|it| it.paused);
+        let state = if is_paused { "paused" } else { "active" };
         Self { state, pool }
     }
 }
@@ -239,7 +156,8 @@ impl Printable for ChangedPool {
     }
 }
 
-fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
+fn row(view: &PoolView) -> Fields {
+    let pool = view.pool.record.clone().unwrap_or_default();
     let limit = (pool.max_running != 0).then_some(pool.max_running);
     let seconds = (pool.max_run_seconds != 0).then(|| format!("{} s", pool.max_run_seconds));
     let read = (pool.max_read_bytes != 0).then(|| bytes(pool.max_read_bytes));
@@ -249,19 +167,21 @@ fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
             pool.reserved_slots, pool.reserved_cores
         )
     });
-    let preempts = pool.preempt_after_seconds.map(|it| format!("after {it} s"));
-    let open_to = members(&pool.users, &pool.groups);
-    let default_for = members(&pool.default_for_users, &pool.default_for_groups);
+    let preempts = pool
+        .preempt_after_seconds()
+        .map(|it| format!("after {it} s"));
+    let open_to = members(pool.open_to.as_ref());
+    let default_for = members(pool.default_for.as_ref());
     vec![
         ("POOL", Cell::key(&pool.name)),
-        ("STATE", state(words)),
-        ("RUNNING", Cell::number(pool.running)),
-        ("QUEUED", Cell::number(pool.queued)),
+        ("STATE", state(view.state)),
+        ("RUNNING", Cell::number(view.pool.running)),
+        ("QUEUED", Cell::number(view.pool.queued)),
         ("WEIGHT", Cell::number(pool.weight)),
         ("MINSHARE", Cell::number(pool.min_share)),
         ("MAX", Cell::number(or_empty(limit))),
         ("ORDER", Cell::text(json_name(pool.scheduling_mode()))),
-        ("SERVERGROUP", Cell::text(&pool.server_group).optional()),
+        ("SERVERGROUP", Cell::text(pool.group()).optional()),
         ("MAXTIME", Cell::number(or_empty(seconds)).optional()),
         ("MAXREAD", Cell::number(or_empty(read)).optional()),
         ("OPENTO", Cell::text(open_to).optional()),
@@ -272,8 +192,9 @@ fn row(PoolView { state: words, pool }: &PoolView) -> Fields {
 }
 
 /// Lists users, then groups: `alice, group:analysts`.
-fn members(users: &[String], groups: &[String]) -> String {
+fn members(members: Option<&Members>) -> String {
+    let Members { users, groups } = members.cloned().unwrap_or_default();
     let groups = groups.iter().map(|group| format!("group:{group}"));
-    let all: Vec<String> = users.iter().cloned().chain(groups).collect();
+    let all: Vec<String> = users.into_iter().chain(groups).collect();
     all.join(", ")
 }

@@ -7,6 +7,7 @@ use libra_proto::admin::{
     RemoveServerGroupRequest, ReplaceServersRequest, Server, ServerGroup, ServerGroupChange,
     ServerGroupKind, ServerGroupSettings, ServerState, SetServerGroupRequest,
 };
+use libra_proto::fields::FieldTable;
 use libra_proto::types::DEFAULT_GROUP;
 use serde::Serialize;
 
@@ -14,6 +15,7 @@ use super::arguments::{SureArguments, WatchArguments};
 use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
+use super::field_options::FieldOptions;
 use crate::output::{
     Cell, Change, Fields, Page, Printable, Sink, age, json_name, or_empty, state, utc_time, watch,
 };
@@ -67,27 +69,8 @@ pub(super) struct GroupArguments {
 pub(super) struct SetArguments {
     #[command(flatten)]
     group: GroupArguments,
-    /// The servers that run even without load [new groups: 0].
-    #[arg(long, value_name = "NUMBER")]
-    min: Option<u64>,
-    /// The most servers [new groups: 4].
-    #[arg(long, value_name = "NUMBER")]
-    max: Option<u64>,
-    /// The warm servers beyond the need [new groups: 0].
-    #[arg(long, value_name = "NUMBER")]
-    spare: Option<u64>,
-    /// How long the need must have been lower before a server is drained [new groups: 10].
-    #[arg(long, value_name = "MINUTES")]
-    idle_minutes: Option<f64>,
-    /// The age at which a server is replaced; 0 = never [new groups: 24].
-    #[arg(long, value_name = "HOURS")]
-    max_age_hours: Option<f64>,
-    /// The statements that run at once on each server; 0 = the setting scheduler.slots [new groups: 0].
-    #[arg(long, value_name = "NUMBER")]
-    slots: Option<u64>,
-    /// Whether each session gets a server of its own. It cannot be changed later [new groups: false].
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    exclusive: Option<bool>,
+    #[command(flatten)]
+    settings: FieldOptions<ServerGroupSettings>,
     /// A Spark setting of the servers, such as spark.executor.memory=8g. Can be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     config: Vec<(String, String)>,
@@ -160,16 +143,8 @@ async fn set(client: &mut Client, sink: &Sink, arguments: SetArguments) -> Resul
     let name = arguments.group.name;
     let request = SetServerGroupRequest {
         name: name.clone(),
-        settings: Some(ServerGroupSettings {
-            min: arguments.min,
-            max: arguments.max,
-            spare: arguments.spare,
-            idle_minutes: arguments.idle_minutes,
-            max_age_hours: arguments.max_age_hours,
-            slots: arguments.slots,
-            exclusive: arguments.exclusive,
-            config: arguments.config.into_iter().collect(),
-        }),
+        settings: arguments.settings.texts,
+        config: arguments.config.into_iter().collect(),
         remove_config: arguments.remove_config,
     };
     let response = call!(
@@ -279,14 +254,8 @@ fn group_row(group: &ServerGroup) -> Fields {
         ("NEED", Cell::number(group.need)),
         ("SERVERS", Cell::number(group.servers.len())),
         ("READY", Cell::number(ready.count())),
-        (
-            "MIN",
-            Cell::number(or_empty(settings.and_then(|it| it.min))),
-        ),
-        (
-            "MAX",
-            Cell::number(or_empty(settings.and_then(|it| it.max))),
-        ),
+        ("MIN", Cell::number(or_empty(settings.map(|it| it.min)))),
+        ("MAX", Cell::number(or_empty(settings.map(|it| it.max)))),
         ("PARKED", Cell::number(group.parked_sessions)),
         ("FAILEDSTARTS", Cell::number(or_empty(failed)).optional()),
         ("WHY", Cell::text(&group.why).optional()),
@@ -301,21 +270,13 @@ fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
         ("need", Cell::text(format!("{}: {}", group.need, group.why))),
     ];
     if let Some(it) = &group.settings {
-        let slots = match it.slots() {
-            0 => "as scheduler.slots".to_owned(),
-            slots => slots.to_string(),
-        };
-        facts.extend([
-            ("parked sessions", Cell::text(group.parked_sessions)),
-            ("min", Cell::text(it.min())),
-            ("max", Cell::text(it.max())),
-            ("spare", Cell::text(it.spare())),
-            ("idle minutes", Cell::text(it.idle_minutes())),
-            ("max age hours", Cell::text(it.max_age_hours())),
-            ("slots", Cell::text(slots)),
-        ]);
+        facts.push(("parked sessions", Cell::text(group.parked_sessions)));
         facts.extend(
-            it.config
+            ServerGroupSettings::text_fields()
+                .map(|field| (field.label, Cell::text(field.text(it)))),
+        );
+        facts.extend(
+            it.conf
                 .iter()
                 .map(|(key, value)| ("config", Cell::text(format!("{key} = {value}")))),
         );

@@ -223,7 +223,7 @@ fn mistakes_are_refused_with_line_and_reason() {
         (
             in_pool("<schedulingMode>FARE</schedulingMode>"),
             3,
-            "FAIR or FIFO",
+            "FIFO or FAIR",
         ),
         (in_pool("<maxRunning>0</maxRunning>"), 3, "from 1"),
         (in_pool("<minShare>0&x;</minShare>"), 3, "unknown entity"),

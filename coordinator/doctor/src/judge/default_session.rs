@@ -57,7 +57,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
 }
 
 fn can_use_several_servers(group: &ServerGroup) -> bool {
-    let max = group.settings.as_ref().and_then(|it| it.max);
+    let max = group.settings.as_ref().map(|it| u64::from(it.max));
     !group.pools.is_empty() && max.unwrap_or(group.servers.len() as u64) > 1
 }
 

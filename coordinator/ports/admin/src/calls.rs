@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::AdminService;
 use super::call::{Call, CallLimits, DEFAULT_TIMEOUT, MAX_TIMEOUT, RequiredRole};
 use super::forward::Client;
+use super::requests::{id, node};
 
 /// The response of a streaming call.
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -54,6 +55,16 @@ macro_rules! destination {
     };
 }
 
+/// The result of a call: the expression of its row, or else the method of [`AdminService`] with the call's name.
+macro_rules! answer {
+    ($method:expr) => {
+        $method.await
+    };
+    ($method:expr, $row:expr) => {
+        Ok($row)
+    };
+}
+
 impl AdminService {
     /// Authenticates the caller of a request, and checks its role.
     async fn call<T>(
@@ -78,11 +89,13 @@ impl AdminService {
     }
 }
 
-/// Implements the gRPC service from a table. Each line of the table is a call: the node that answers it, whether it
-/// changes something, and the role that the caller needs. Calls that do not fit into the table follow as functions.
+/// Implements the gRPC service from a table. Each row is a call: the node that answers it, whether it changes
+/// something, and the role that the caller needs. A short answer follows after `=`, and can use the three variables that
+/// are named before the table. Calls that do not fit into the table follow as functions.
 macro_rules! calls {
     (
-        { $($place:ident $kind:ident $role:ident $name:ident($request:ty) -> $response:ty;)+ }
+        |$service:ident, $caller:ident, $message:ident|
+        { $($place:ident $kind:ident $role:ident $name:ident($request:ty) -> $response:ty $(= $answer:expr)?;)+ }
         $($streaming:tt)+
     ) => {
         #[tonic::async_trait]
@@ -93,16 +106,19 @@ macro_rules! calls {
             ) -> Result<Response<$response>, Status> {
                 let name = concat!("Admin/", stringify!($name));
                 let call = self.call(name, purpose!($kind), RequiredRole::$role, DEFAULT_TIMEOUT, &request).await?;
-                let request = request.into_inner();
-                let destination: Option<NodeId> = destination!($place, self, call, request);
+                let ($caller, $message) = (call.caller(), request.into_inner());
+                let destination: Option<NodeId> = destination!($place, self, call, $message);
                 let work = async {
                     let Some(node) = destination else {
-                        return self.$name(call.caller(), request).await;
+                        return answer!(self.$name($caller, $message) $(, {
+                            let $service = &self.service;
+                            $answer
+                        })?);
                     };
                     let send = |mut client: Client, request| async move {
                         client.$name(request).await
                     };
-                    self.forward(&call, node, request, send).await
+                    self.forward(&call, node, $message, send).await
                 };
                 Ok(Response::new(call.run(may_change!($kind), work).await?))
             })+
@@ -112,15 +128,21 @@ macro_rules! calls {
 }
 
 calls! {
-    {
-        here changes Admin add_node(AddNodeRequest) -> AddNodeResponse;
-        here changes Admin promote_node(PromoteNodeRequest) -> PromoteNodeResponse;
-        here changes Admin remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
+    |service, caller, request| {
+        here changes Admin add_node(AddNodeRequest) -> AddNodeResponse =
+            AddNodeResponse { members: service.add_node(caller, node(request.node_id)?, request.address).await? };
+        here changes Admin promote_node(PromoteNodeRequest) -> PromoteNodeResponse =
+            PromoteNodeResponse { members: service.promote_node(caller, node(request.node_id)?).await? };
+        here changes Admin remove_node(RemoveNodeRequest) -> RemoveNodeResponse =
+            RemoveNodeResponse { members: service.remove_node(caller, node(request.node_id)?).await? };
         leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse;
         leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse;
-        here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse;
-        node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse;
-        node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse;
+        here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse =
+            UndrainNodeResponse { changed: service.undrain_node(caller, node(request.node_id)?).await? };
+        node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse =
+            service.take_snapshot(caller).await?;
+        node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse =
+            service.diagnose(caller).await?;
         here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
         here reads User get_session(GetSessionRequest) -> GetSessionResponse;
         here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
@@ -134,31 +156,48 @@ calls! {
         here changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse;
         here changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
         here changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
-        here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse;
-        here reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse;
+        here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =
+            ListServerGroupsResponse { server_groups: service.server_groups(caller).await? };
+        here reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse =
+            GetServerGroupResponse { server_group: Some(service.server_group(caller, &id("name", &request.name)?).await?) };
         here changes Admin set_server_group(SetServerGroupRequest) -> SetServerGroupResponse;
-        here changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse;
-        here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse;
-        here reads Observer list_endpoints(ListEndpointsRequest) -> ListEndpointsResponse;
+        here changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse =
+            service.replace_servers(caller, &id("name", &request.name)?, request.force).await?;
+        here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse =
+            RemoveServerGroupResponse { changed: service.remove_server_group(caller, &id("name", &request.name)?).await? };
+        here reads Observer list_endpoints(ListEndpointsRequest) -> ListEndpointsResponse =
+            ListEndpointsResponse { endpoints: service.endpoints(caller).await? };
         here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
         here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;
-        here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse;
+        here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse =
+            RemoveEndpointResponse { warnings: service.remove_endpoint(caller, &request.name, request.force).await? };
         here diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
-        here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse;
-        here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse;
-        here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse;
+        here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
+            ListLocksResponse { locks: service.locks(caller).await? };
+        here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
+            ReleaseLocksResponse { changed: service.release_locks(caller, &request.owner).await? };
+        here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse =
+            ListTokensResponse { tokens: service.tokens(caller).await? };
         here changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
-        here changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse;
-        here reads Observer list_users(ListUsersRequest) -> ListUsersResponse;
-        here reads User get_user(GetUserRequest) -> GetUserResponse;
-        here changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse;
-        here changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse;
-        here changes Admin hand_over(HandOverRequest) -> HandOverResponse;
-        here reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse;
+        here changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse =
+            service.revoke_token(caller, &request.id).await?;
+        here reads Observer list_users(ListUsersRequest) -> ListUsersResponse =
+            ListUsersResponse { users: service.users(caller).await? };
+        here reads User get_user(GetUserRequest) -> GetUserResponse =
+            service.user(caller, &request.name).await?;
+        here changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse =
+            service.disable_user(caller, &request.name, request.force).await?;
+        here changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse =
+            service.enable_user(caller, &request.name).await?;
+        here changes Admin hand_over(HandOverRequest) -> HandOverResponse =
+            service.hand_over(caller, &request.from, &request.to).await?;
+        here reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse =
+            ListGroupsResponse { groups: service.groups(caller).await? };
         here changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;
         here reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;
         here changes Admin change_grants(ChangeGrantsRequest) -> ChangeGrantsResponse;
-        here reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse;
+        here reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse =
+            ListSettingsResponse { settings: service.settings(caller).await? };
         here changes Admin change_settings(ChangeSettingsRequest) -> ChangeSettingsResponse;
     }
 

@@ -2,7 +2,8 @@
 //!
 //! - `calls`: the gRPC service, with a table of its calls. `call`: caller and deadline of a call. `forward`: calls that
 //!   another node must answer.
-//! - `requests`: converts each request to calls of the [`Service`]. `responses`: converts the results to messages.
+//! - `requests`, `users`: the calls that need more than one expression. `responses`: converts the results of the
+//!   [`Service`] to messages.
 //! - `health`: the standard gRPC health service.
 //!
 //! **Invariant:** no decisions here, and no access to the registry. No wait lasts longer than the call's deadline.
@@ -13,7 +14,6 @@ mod forward;
 mod health;
 mod requests;
 mod responses;
-mod server_groups;
 mod users;
 
 pub use call::HOPS;

@@ -7,12 +7,12 @@ use libra_front::Failure;
 use libra_proto::admin::watch_events_request::Begin;
 use libra_proto::admin::{StatementFilter as FilterMessage, *};
 use libra_proto::events::EventKind;
-use libra_proto::registry::GrantChange;
+use libra_proto::registry::{GrantChange, PoolRecord};
 use libra_proto::types::Naming;
 use libra_proto::types::{InvalidId, NodeId};
 use libra_service::{
-    Allowed, Caller, EventFilter, GrantFilter, PoolChange, ServiceError, SessionFilter,
-    StatementFilter, parse_grants,
+    Allowed, Caller, EventFilter, FieldChanges, GrantFilter, OtherSettings, ServiceError,
+    SessionFilter, StatementFilter, parse_grants,
 };
 use tonic::Status;
 
@@ -44,7 +44,7 @@ fn text_opt(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-fn node(id: u64) -> Result<NodeId, Failure> {
+pub(super) fn node(id: u64) -> Result<NodeId, Failure> {
     node_opt(id).ok_or_else(|| invalid("node_id", id, "a number from 1"))
 }
 
@@ -106,37 +106,6 @@ impl AdminService {
         Ok(status)
     }
 
-    pub(super) async fn add_node(
-        &self,
-        caller: &Caller,
-        request: AddNodeRequest,
-    ) -> Result<AddNodeResponse, Failure> {
-        let node = node(request.node_id)?;
-        let adding = self.service.add_node(caller, node, request.address);
-        let members = adding.await?;
-        Ok(AddNodeResponse { members })
-    }
-
-    pub(super) async fn promote_node(
-        &self,
-        caller: &Caller,
-        request: PromoteNodeRequest,
-    ) -> Result<PromoteNodeResponse, Failure> {
-        let node = node(request.node_id)?;
-        let members = self.service.promote_node(caller, node).await?;
-        Ok(PromoteNodeResponse { members })
-    }
-
-    pub(super) async fn remove_node(
-        &self,
-        caller: &Caller,
-        request: RemoveNodeRequest,
-    ) -> Result<RemoveNodeResponse, Failure> {
-        let node = node(request.node_id)?;
-        let members = self.service.remove_node(caller, node).await?;
-        Ok(RemoveNodeResponse { members })
-    }
-
     pub(super) async fn transfer_leadership(
         &self,
         caller: &Caller,
@@ -164,32 +133,6 @@ impl AdminService {
             sessions_left: drained.sessions_left,
             leader: drained.leader.map_or(0, |leader| leader.0),
         })
-    }
-
-    pub(super) async fn undrain_node(
-        &self,
-        caller: &Caller,
-        request: UndrainNodeRequest,
-    ) -> Result<UndrainNodeResponse, Failure> {
-        let node = node(request.node_id)?;
-        let changed = self.service.undrain_node(caller, node).await?;
-        Ok(UndrainNodeResponse { changed })
-    }
-
-    pub(super) async fn trigger_snapshot(
-        &self,
-        caller: &Caller,
-        _: TriggerSnapshotRequest,
-    ) -> Result<TriggerSnapshotResponse, Failure> {
-        Ok(self.service.take_snapshot(caller).await?)
-    }
-
-    pub(super) async fn diagnose(
-        &self,
-        caller: &Caller,
-        _: DiagnoseRequest,
-    ) -> Result<DiagnoseResponse, Failure> {
-        Ok(self.service.diagnose(caller).await?)
     }
 
     pub(super) async fn list_sessions(
@@ -346,31 +289,7 @@ impl AdminService {
         request: SetPoolRequest,
     ) -> Result<SetPoolResponse, Failure> {
         let name = id("name", &request.name)?;
-        let mode = |number: i32| match SchedulingMode::try_from(number) {
-            Ok(SchedulingMode::Fifo) => "FIFO".to_owned(),
-            Ok(SchedulingMode::Fair) => "FAIR".to_owned(),
-            Ok(SchedulingMode::Unspecified) | Err(_) => number.to_string(),
-        };
-        let no_limit = |max: u64| (max != 0).then_some(max);
-        let names = |list: Option<Names>| list.map(|list| list.names);
-        let change = PoolChange {
-            weight: request.weight.map(u64::from),
-            min_share: request.min_share.map(u64::from),
-            scheduling_mode: request.scheduling_mode.map(mode),
-            max_running: request.max_running.map(u64::from).map(no_limit),
-            max_run_seconds: request.max_run_seconds.map(u64::from).map(no_limit),
-            max_read_bytes: request.max_read_bytes.map(no_limit),
-            reserved_slots: request.reserved_slots.map(|it| Some(it.into())),
-            reserved_cores: request.reserved_cores.map(|it| Some(it.into())),
-            preempt_after_seconds: request
-                .preempt_after_seconds
-                .map(|it| (it != f64::INFINITY).then_some(it)),
-            server_group: request.server_group,
-            users: names(request.users),
-            groups: names(request.groups),
-            default_for_users: names(request.default_for_users),
-            default_for_groups: names(request.default_for_groups),
-        };
+        let change = FieldChanges::from_texts::<PoolRecord>(request.settings);
         let (pool, made) = self.service.put_pool(caller, &name, &change).await?;
         let pool = Some(responses::pool(pool));
         Ok(SetPoolResponse { pool, made })
@@ -408,13 +327,26 @@ impl AdminService {
         Ok(ResumePoolResponse { pool, changed })
     }
 
-    pub(super) async fn list_endpoints(
+    pub(super) async fn set_server_group(
         &self,
         caller: &Caller,
-        ListEndpointsRequest {}: ListEndpointsRequest,
-    ) -> Result<ListEndpointsResponse, Failure> {
-        let endpoints = self.service.endpoints(caller).await?;
-        Ok(ListEndpointsResponse { endpoints })
+        request: SetServerGroupRequest,
+    ) -> Result<SetServerGroupResponse, Failure> {
+        let name = id("name", &request.name)?;
+        if request.settings.contains_key("config") {
+            return Err(invalid(
+                "settings",
+                "config",
+                "Spark settings only in the field `config`",
+            ));
+        }
+        let given = FieldChanges::from_texts::<ServerGroupSettings>(request.settings)
+            .with("config", request.config);
+        let others = OtherSettings::KeepExcept(&request.remove_config);
+        Ok(self
+            .service
+            .put_server_group(caller, &name, &given, others)
+            .await?)
     }
 
     pub(super) async fn add_endpoint(
@@ -450,18 +382,6 @@ impl AdminService {
         })
     }
 
-    pub(super) async fn remove_endpoint(
-        &self,
-        caller: &Caller,
-        request: RemoveEndpointRequest,
-    ) -> Result<RemoveEndpointResponse, Failure> {
-        let removing = self
-            .service
-            .remove_endpoint(caller, &request.name, request.force);
-        let warnings = removing.await?;
-        Ok(RemoveEndpointResponse { warnings })
-    }
-
     pub(super) async fn list_promises(
         &self,
         caller: &Caller,
@@ -472,24 +392,6 @@ impl AdminService {
             promises.extend(self.service.views_at_risk(caller).await?);
         }
         Ok(ListPromisesResponse { promises })
-    }
-
-    pub(super) async fn list_locks(
-        &self,
-        caller: &Caller,
-        _: ListLocksRequest,
-    ) -> Result<ListLocksResponse, Failure> {
-        let locks = self.service.locks(caller).await?;
-        Ok(ListLocksResponse { locks })
-    }
-
-    pub(super) async fn release_locks(
-        &self,
-        caller: &Caller,
-        request: ReleaseLocksRequest,
-    ) -> Result<ReleaseLocksResponse, Failure> {
-        let changed = self.service.release_locks(caller, &request.owner).await?;
-        Ok(ReleaseLocksResponse { changed })
     }
 
     pub(super) async fn list_grants(
@@ -527,15 +429,6 @@ impl AdminService {
             changed: outcome.changed,
             warnings: outcome.warnings,
         })
-    }
-
-    pub(super) async fn list_settings(
-        &self,
-        caller: &Caller,
-        ListSettingsRequest {}: ListSettingsRequest,
-    ) -> Result<ListSettingsResponse, Failure> {
-        let settings = self.service.settings(caller).await?;
-        Ok(ListSettingsResponse { settings })
     }
 
     pub(super) async fn change_settings(

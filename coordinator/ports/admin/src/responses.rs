@@ -1,8 +1,8 @@
 //! Converts the service's snapshots to protobuf messages.
 
 use libra_proto::admin::{
-    CancelledStatement, Grant, Pool, SchedulingMode, Session, SessionReset, Statement,
-    StatementError, StatementResult, StatementState,
+    CancelledStatement, Grant, Pool, Session, SessionReset, Statement, StatementError,
+    StatementResult, StatementState,
 };
 use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
@@ -139,33 +139,9 @@ pub(super) fn cancelled(cancelled: CancelOutcome) -> CancelledStatement {
 }
 
 pub(super) fn pool(snapshot: PoolSnapshot) -> Pool {
-    let mut record = snapshot.record;
-    let open_to = record.open_to.take().unwrap_or_default();
-    let default_for = record.default_for.take().unwrap_or_default();
     Pool {
-        weight: record.weight,
-        min_share: record.min_share,
-        scheduling_mode: match record.scheduling_mode() {
-            registry::SchedulingMode::Fifo => SchedulingMode::Fifo,
-            registry::SchedulingMode::Fair | registry::SchedulingMode::Unspecified => {
-                SchedulingMode::Fair
-            }
-        }
-        .into(),
-        max_running: record.max_running,
-        max_run_seconds: record.max_run_seconds,
-        max_read_bytes: record.max_read_bytes,
-        reserved_slots: record.reserved_slots,
-        reserved_cores: record.reserved_cores,
-        preempt_after_seconds: record.preempt_after_seconds(),
-        server_group: record.group().to_owned(),
-        users: open_to.users,
-        groups: open_to.groups,
-        default_for_users: default_for.users,
-        default_for_groups: default_for.groups,
-        paused: record.paused,
+        record: Some(snapshot.record),
         queued: snapshot.load.queued,
         running: snapshot.load.running,
-        name: record.name,
     }
 }

@@ -7,7 +7,7 @@ use libra_proto::admin::AvoidableLimit;
 use libra_proto::registry::{Members, PoolRecord};
 
 use super::avoidable::avoidable_limits;
-use crate::{Caller, ErrorCode, PoolChange, Role, Service, ServiceError};
+use crate::{Caller, ErrorCode, FieldChanges, Role, Service, ServiceError};
 
 impl Service {
     /// Whether the caller may run statements in the pool.
@@ -98,28 +98,30 @@ impl Service {
         avoidable_limits(&pools, &users, checks_members)
     }
 
-    /// Replaces the lists of members that `change` contains.
-    pub(crate) fn change_members(&self, pool: &mut PoolRecord, change: &PoolChange) {
-        let present = self.with_members(pool);
-        if change.users.is_some() || change.groups.is_some() {
-            pool.open_to = Some(replaced(present.open_to, &change.users, &change.groups));
+    /// Completes a change that sets only the users or only the groups. The registry stores both lists or none, so the
+    /// other list of the configuration file would be lost.
+    pub(super) fn with_members_of_file(
+        &self,
+        pool: &PoolRecord,
+        mut change: FieldChanges,
+    ) -> FieldChanges {
+        let with_file = self.with_members(pool);
+        for (stored, in_file, [users, groups]) in [
+            (&pool.open_to, with_file.open_to, ["users", "groups"]),
+            (
+                &pool.default_for,
+                with_file.default_for,
+                ["defaultForUsers", "defaultForGroups"],
+            ),
+        ] {
+            if let (None, Some(in_file)) = (stored, in_file) {
+                change = match (change.0.contains_key(users), change.0.contains_key(groups)) {
+                    (true, false) => change.with(groups, in_file.groups),
+                    (false, true) => change.with(users, in_file.users),
+                    _ => change,
+                };
+            }
         }
-        if change.default_for_users.is_some() || change.default_for_groups.is_some() {
-            let (users, groups) = (&change.default_for_users, &change.default_for_groups);
-            pool.default_for = Some(replaced(present.default_for, users, groups));
-        }
-    }
-}
-
-/// Returns the members after a change. If `users` or `groups` is `None`, that list stays as it is.
-fn replaced(
-    present: Option<Members>,
-    users: &Option<Vec<String>>,
-    groups: &Option<Vec<String>>,
-) -> Members {
-    let present = present.unwrap_or_default();
-    Members {
-        users: users.clone().unwrap_or(present.users),
-        groups: groups.clone().unwrap_or(present.groups),
+        change
     }
 }

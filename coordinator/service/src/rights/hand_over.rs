@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_actors::spark::{Client, SparkError};
+use libra_proto::admin::HandOverResponse;
 use libra_proto::registry::{Grant, GrantChange, Right};
 use libra_proto::sql::quoted;
 use libra_proto::types::{EVERYONE, UserName};
@@ -18,27 +19,14 @@ use crate::{Caller, Service, ServiceError};
 /// How long one server may take. It waits for the lock of each table.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 
-/// What a hand-over has done.
-#[derive(Debug, Clone, Default)]
-pub struct HandOver {
-    /// The schemas, tables, views and grants of `OWN` that the new owner has got.
-    pub objects: Vec<String>,
-    /// Sentences about views that do not work with the new owner's rights, and about idle server groups.
-    pub warnings: Vec<String>,
-    /// Sentences about what the old owner may still own.
-    pub failures: Vec<String>,
-}
-
-impl HandOver {
-    /// Adds a row of the result of `REASSIGN OWNED`.
-    fn add(&mut self, row: String) {
-        if let Some(warning) = row.strip_prefix("Warning: ") {
-            self.warnings.push(warning.to_owned());
-        } else if let Some(failure) = row.strip_prefix("Not handed over: ") {
-            self.failures.push(failure.to_owned());
-        } else {
-            self.objects.push(row);
-        }
+/// Adds a row of the result of `REASSIGN OWNED`.
+fn add_row(outcome: &mut HandOverResponse, row: String) {
+    if let Some(warning) = row.strip_prefix("Warning: ") {
+        outcome.warnings.push(warning.to_owned());
+    } else if let Some(failure) = row.strip_prefix("Not handed over: ") {
+        outcome.failures.push(failure.to_owned());
+    } else {
+        outcome.objects.push(row);
     }
 }
 
@@ -53,7 +41,7 @@ impl Service {
         caller: &Caller,
         from: &str,
         to: &str,
-    ) -> Result<HandOver, ServiceError> {
+    ) -> Result<HandOverResponse, ServiceError> {
         caller.may_administer()?;
         self.catch_up(caller).await?;
         self.check_hand_over(from, to)?;
@@ -117,10 +105,15 @@ impl Service {
         }
     }
 
-    async fn reassign_in_all_catalogs(&self, caller: &Caller, from: &str, to: &str) -> HandOver {
+    async fn reassign_in_all_catalogs(
+        &self,
+        caller: &Caller,
+        from: &str,
+        to: &str,
+    ) -> HandOverResponse {
         let sql = format!("REASSIGN OWNED BY {} TO {}", quoted(from), quoted(to));
         let servers = self.server_for_each_catalog().await;
-        let mut outcome = HandOver::default();
+        let mut outcome = HandOverResponse::default();
         for unreached in self.unreached_catalogs(&servers) {
             outcome.failures.push(format!(
                 "{unreached}. Repeat this later, or run in SQL: {sql}"
@@ -134,7 +127,7 @@ impl Service {
         }
         for server in &servers {
             match self.run_command(caller, server, &sql).await {
-                Ok(rows) => rows.into_iter().for_each(|row| outcome.add(row)),
+                Ok(rows) => rows.into_iter().for_each(|row| add_row(&mut outcome, row)),
                 Err(error) => outcome.failures.push(error.to_string()),
             }
         }

@@ -6,8 +6,7 @@ use libra_actors::spark::{
     GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, Revision,
     StateSource,
 };
-use libra_proto::admin::SchedulingMode;
-use libra_proto::registry::{self, Grant, Members, RightsMode};
+use libra_proto::registry::{Grant, Members, RightsMode};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -84,12 +83,7 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
             0
         },
         preempt_after_ms: pool.preempt_after_ms,
-        scheduling_mode: match pool.scheduling_mode() {
-            registry::SchedulingMode::Fifo => SchedulingMode::Fifo,
-            registry::SchedulingMode::Unspecified | registry::SchedulingMode::Fair => {
-                SchedulingMode::Fair
-            }
-        },
+        scheduling_mode: pool.scheduling_mode(),
     });
     let mode = registry
         .settings()

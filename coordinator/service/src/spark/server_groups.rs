@@ -3,10 +3,13 @@
 //! **Invariant:** an answer contains no token of a server's launch or driver, and no secret of a setting.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use libra_config::Config;
-use libra_config::server_groups::{HOUR_MS, MINUTE_MS, check, defaults, has_shared_folder, set};
-use libra_proto::admin::{self, ServerGroup, ServerGroupKind};
+use libra_config::server_groups::{check, has_shared_folder, set};
+use libra_proto::admin::{
+    self, ReplaceServersResponse, ServerGroup, ServerGroupKind, SetServerGroupResponse,
+};
 use libra_proto::registry::{
     PutServerGroup, RejectionCode, RemoveServerGroup, ReplaceServers, ServerGroupSettings,
     ServerRecord, ServerState, applied, command,
@@ -17,8 +20,8 @@ use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
 use crate::{
-    BackgroundService, Caller, Endpoints, ErrorCode, FieldError, GroupLoad, Service, ServiceError,
-    refused, settings_of_group,
+    BackgroundService, Caller, Endpoints, ErrorCode, FieldChanges, FieldError, GroupLoad, Service,
+    ServiceError, refused, settings_of_group,
 };
 
 /// What happens to the settings of a group that a request does not name.
@@ -28,14 +31,6 @@ pub enum OtherSettings<'a> {
     Reset,
     /// They stay, except for these keys of `config`.
     KeepExcept(&'a [String]),
-}
-
-/// A server group after a request, and what the request has done.
-#[derive(Debug, Clone)]
-pub struct GroupOutcome {
-    pub group: ServerGroup,
-    pub created: bool,
-    pub changed: bool,
 }
 
 impl Service {
@@ -71,9 +66,9 @@ impl Service {
         &self,
         caller: &Caller,
         name: &ServerGroupName,
-        given: &admin::ServerGroupSettings,
+        given: &FieldChanges,
         others: OtherSettings<'_>,
-    ) -> Result<GroupOutcome, ServiceError> {
+    ) -> Result<SetServerGroupResponse, ServiceError> {
         loop {
             self.prepare_group_change(caller).await?;
             let config = self.config();
@@ -87,7 +82,8 @@ impl Service {
                 )
             });
             // Without a revision the settings come from `spark.launch`. Its limits do not fit shared servers.
-            let present = present.filter(|_| revision != 0 || given.exclusive != Some(false));
+            let present = present
+                .filter(|_| revision != 0 || given.0.get("exclusive") != Some(&false.into()));
             let wanted = apply_change(present.as_ref(), given, others)?;
             if revision != 0
                 && present
@@ -124,16 +120,16 @@ impl Service {
                     Err(rejection) => return Err(refused(&rejection)),
                 }
             }
-            return Ok(GroupOutcome {
-                group: self.group_here(name)?,
-                created: changed && !exists,
+            return Ok(SetServerGroupResponse {
+                server_group: Some(self.group_here(name)?),
+                made: changed && !exists,
                 changed,
             });
         }
     }
 
     /// Has the shared and spare servers of a group replaced, and does not wait for that. With `force`, sessions leave
-    /// even if they lose something. Returns the group, and whether the call has changed anything.
+    /// even if they lose something.
     ///
     /// # Errors
     /// When there is no such group, a node is too old, or there is no leader.
@@ -142,7 +138,7 @@ impl Service {
         caller: &Caller,
         name: &ServerGroupName,
         force: bool,
-    ) -> Result<(ServerGroup, bool), ServiceError> {
+    ) -> Result<ReplaceServersResponse, ServiceError> {
         self.prepare_group_change(caller).await?;
         self.group_here(name)?;
         let replace = ReplaceServers {
@@ -152,7 +148,10 @@ impl Service {
         let applied = self
             .propose(caller, command::Kind::ReplaceServers(replace))
             .await?;
-        Ok((self.group_here(name)?, has_changed(&applied)))
+        Ok(ReplaceServersResponse {
+            server_group: Some(self.group_here(name)?),
+            changed: has_changed(&applied),
+        })
     }
 
     /// Removes a server group, and closes its sessions. `default` only loses its settings. Returns false if it had none.
@@ -228,33 +227,23 @@ fn has_changed(applied: &applied::Result) -> bool {
 /// Returns the settings after a request. The error names all invalid values.
 fn apply_change(
     present: Option<&ServerGroupSettings>,
-    given: &admin::ServerGroupSettings,
+    given: &FieldChanges,
     others: OtherSettings<'_>,
 ) -> Result<ServerGroupSettings, ServiceError> {
-    let (mut settings, mut errors) = (defaults(), Vec::new());
+    let mut settings = ServerGroupSettings::defaults();
     if let (Some(present), OtherSettings::KeepExcept(removed)) = (present, others) {
         settings.clone_from(present);
         settings.conf.retain(|key, _| !removed.contains(key));
     }
-    let values = [
-        ("min", given.min.map(|it| it.to_string())),
-        ("max", given.max.map(|it| it.to_string())),
-        ("spare", given.spare.map(|it| it.to_string())),
-        ("idleMinutes", given.idle_minutes.map(|it| it.to_string())),
-        ("maxAgeHours", given.max_age_hours.map(|it| it.to_string())),
-        ("slots", given.slots.map(|it| it.to_string())),
-        ("exclusive", given.exclusive.map(|it| it.to_string())),
-    ];
-    let values = values
-        .iter()
-        .filter_map(|(field, value)| Some(((*field).to_owned(), value.as_ref()?)));
-    let conf = given.config.iter().map(|(key, value)| {
+    // The given Spark settings do not replace the kept ones. They are checked and added one by one.
+    let kept_conf = mem::take(&mut settings.conf);
+    let mut errors = given.apply(&mut settings);
+    let given_conf = mem::replace(&mut settings.conf, kept_conf);
+    for (key, value) in &given_conf {
         // A client that sends back what it was shown means the stored value.
         let stored = present.and_then(|it| it.conf.get(key));
         let stored = stored.filter(|it| redact_setting(key, it) == **value);
-        (format!("config.{key}"), stored.unwrap_or(value))
-    });
-    for (field, value) in values.chain(conf) {
+        let (field, value) = (format!("config.{key}"), stored.unwrap_or(value));
         if value.contains(REDACTED) {
             errors.push(FieldError::new(
                 field,
@@ -408,15 +397,9 @@ impl Reader<'_> {
     }
 }
 
-fn shown_settings(settings: &ServerGroupSettings) -> admin::ServerGroupSettings {
-    admin::ServerGroupSettings {
-        min: Some(settings.min.into()),
-        max: Some(settings.max.into()),
-        spare: Some(settings.spare.into()),
-        idle_minutes: Some(settings.idle_ms as f64 / MINUTE_MS as f64),
-        max_age_hours: Some(settings.max_age_ms as f64 / HOUR_MS as f64),
-        slots: Some(settings.slots.into()),
-        exclusive: Some(settings.exclusive),
-        config: redact_conf(&settings.conf),
+fn shown_settings(settings: &ServerGroupSettings) -> ServerGroupSettings {
+    ServerGroupSettings {
+        conf: redact_conf(&settings.conf),
+        ..settings.clone()
     }
 }

@@ -1,9 +1,10 @@
 //! Creates, changes, pauses and deletes pools.
 
 use libra_proto::events::{PoolChanged, PoolRemoved, event};
+use libra_proto::fields::FieldTable;
 use libra_proto::registry::{
-    DeletePool, PausePool, PoolField, PoolRecord, PutPool, Rejection, RejectionCode,
-    SchedulingMode, SeedPools, applied,
+    DeletePool, PausePool, PoolRecord, PutPool, Rejection, RejectionCode, SchedulingMode,
+    SeedPools, applied,
 };
 use libra_proto::types::RESERVES_LEVEL;
 
@@ -34,10 +35,12 @@ impl Step<'_> {
         let pool = self.differ_at_test_level(pool);
         let is_part = !command.changed.is_empty();
         let pool = if is_part {
-            let present = self.known_pool(&pool.name)?.clone();
-            command
-                .changed()
-                .fold(present, |present, field| with(present, field, &pool))
+            let mut present = self.known_pool(&pool.name)?.clone();
+            for name in &command.changed {
+                let field = PoolRecord::field(name).ok_or_else(|| malformed("changed"))?;
+                field.copy(&pool, &mut present);
+            }
+            present
         } else {
             pool
         };
@@ -88,25 +91,9 @@ impl Step<'_> {
         let pools = &mut self.registry.records.pools;
         let made = pools.insert(pool.name.clone(), pool.clone()).is_none();
         self.settings_changed();
-        let open_to = pool.open_to.unwrap_or_default();
-        let default_for = pool.default_for.unwrap_or_default();
         self.emit(event::Kind::PoolChanged(PoolChanged {
-            name: pool.name,
-            weight: pool.weight,
-            min_share: pool.min_share,
-            max_running: pool.max_running,
-            paused: pool.paused,
+            pool: Some(pool),
             made,
-            max_run_seconds: pool.max_run_seconds,
-            max_read_bytes: pool.max_read_bytes,
-            reserved_slots: pool.reserved_slots,
-            reserved_cores: pool.reserved_cores,
-            preempt_after_ms: pool.preempt_after_ms,
-            server_group: pool.server_group,
-            users: open_to.users,
-            groups: open_to.groups,
-            default_for_users: default_for.users,
-            default_for_groups: default_for.groups,
         }));
     }
 
@@ -136,61 +123,6 @@ impl Step<'_> {
             allowed: pools.keys().cloned().collect(),
             ..reject(RejectionCode::UnknownPool, name)
         })
-    }
-}
-
-/// Returns `pool` with one field taken from `other`.
-fn with(pool: PoolRecord, field: PoolField, other: &PoolRecord) -> PoolRecord {
-    match field {
-        PoolField::Unspecified => pool,
-        PoolField::Weight => PoolRecord {
-            weight: other.weight,
-            ..pool
-        },
-        PoolField::MinShare => PoolRecord {
-            min_share: other.min_share,
-            ..pool
-        },
-        PoolField::SchedulingMode => PoolRecord {
-            scheduling_mode: other.scheduling_mode,
-            ..pool
-        },
-        PoolField::MaxRunning => PoolRecord {
-            max_running: other.max_running,
-            ..pool
-        },
-        PoolField::MaxRunSeconds => PoolRecord {
-            max_run_seconds: other.max_run_seconds,
-            ..pool
-        },
-        PoolField::MaxReadBytes => PoolRecord {
-            max_read_bytes: other.max_read_bytes,
-            ..pool
-        },
-        PoolField::ReservedSlots => PoolRecord {
-            reserved_slots: other.reserved_slots,
-            ..pool
-        },
-        PoolField::ReservedCores => PoolRecord {
-            reserved_cores: other.reserved_cores,
-            ..pool
-        },
-        PoolField::PreemptAfter => PoolRecord {
-            preempt_after_ms: other.preempt_after_ms,
-            ..pool
-        },
-        PoolField::ServerGroup => PoolRecord {
-            server_group: other.server_group.clone(),
-            ..pool
-        },
-        PoolField::OpenTo => PoolRecord {
-            open_to: other.open_to.clone(),
-            ..pool
-        },
-        PoolField::DefaultFor => PoolRecord {
-            default_for: other.default_for.clone(),
-            ..pool
-        },
     }
 }
 

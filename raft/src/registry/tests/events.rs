@@ -43,7 +43,10 @@ fn in_short(kind: &event::Kind) -> String {
         Told::SessionReset(e) => format!("{} reset from {}", e.session_id, e.old_spark_session_id),
         Told::SessionEnded(e) => format!("{} ended: {} ({})", e.session_id, e.reason, e.failed),
         Told::StatementEnded(e) => format!("{} {:?} {}", e.job_id, e.state(), e.error_class),
-        Told::PoolChanged(e) => format!("pool {} paused {} made {}", e.name, e.paused, e.made),
+        Told::PoolChanged(e) => {
+            let pool = e.pool.as_ref().unwrap();
+            format!("pool {} paused {} made {}", pool.name, pool.paused, e.made)
+        }
         Told::PoolRemoved(e) => format!("pool {} removed", e.name),
         Told::SettingsChanged(e) => format!("settings {}", e.version),
         Told::FeatureLevelRaised(e) => format!("level {}", e.level),

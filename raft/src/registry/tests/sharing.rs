@@ -236,21 +236,21 @@ fn three_administrators_change_one_pool_at_once() {
     let before = pool("narrow", 1);
     let changes = [
         (
-            PoolField::Weight,
+            "weight",
             PoolRecord {
                 weight: 9,
                 ..before.clone()
             },
         ),
         (
-            PoolField::MinShare,
+            "minShare",
             PoolRecord {
                 min_share: 8,
                 ..before.clone()
             },
         ),
         (
-            PoolField::MaxRunning,
+            "maxRunning",
             PoolRecord {
                 max_running: 7,
                 ..before

@@ -78,7 +78,7 @@ async fn read(calls: &Calls) {
         .filter(|p| KEYS.contains(&p.name.as_str()));
     let kept = of_us.map(|pool| RegisterRead {
         key: pool.name.clone(),
-        value: pool.weight.into(),
+        value: pool.settings.weight.into(),
         span,
     });
     calls

@@ -76,7 +76,10 @@ async fn sessions_and_pools(cluster: &Cluster, via: u64) -> Result<(Vec<String>,
     let sessions = admin.list_sessions(ListSessionsRequest::default()).await?;
     let sessions = sessions.into_inner().sessions.into_iter();
     let pools = admin.list_pools(ListPoolsRequest {}).await?.into_inner();
-    let pools = pools.pools.into_iter();
+    let pools = pools
+        .pools
+        .into_iter()
+        .map(|pool| pool.record.unwrap_or_default());
     Ok((
         sessions.map(|session| session.session_id).collect(),
         pools
@@ -94,8 +97,7 @@ async fn a_backup_under_load_is_restored_into_a_new_cluster() -> Result<()> {
     let hanging = old.api(2)?.submit("kept", &sql("hang")).await?;
     let nightly = SetPoolRequest {
         name: "nightly".to_owned(),
-        weight: Some(7),
-        ..SetPoolRequest::default()
+        settings: [("weight".to_owned(), "7".to_owned())].into(),
     };
     old.admin(3).await?.set_pool(nightly).await?;
     let load = RetryingClients::begin(&old.apis(), CLIENTS, true);

@@ -20,7 +20,7 @@ fn add_group<'a>(facts: &'a mut Facts, states: &[ServerState]) -> &'a mut Server
         name: "bi".to_owned(),
         kind: ServerGroupKind::Elastic.into(),
         settings: Some(ServerGroupSettings {
-            max: Some(2),
+            max: 2,
             ..ServerGroupSettings::default()
         }),
         pools: vec!["reports".to_owned()],

@@ -5,6 +5,7 @@ use libra_proto::admin::{
     Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample,
     ServerGroupSettings, TableLock,
 };
+use libra_proto::fields::FieldTable;
 use libra_service::SparkServer;
 use maud::{Markup, html};
 
@@ -97,15 +98,13 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
 }
 
 fn settings(settings: &ServerGroupSettings) -> Vec<(&'static str, Markup)> {
-    let limits = html! {
-        "min " (settings.min()) ", max " (settings.max()) ", spare " (settings.spare())
-        ", idleMinutes " (settings.idle_minutes()) ", maxAgeHours " (settings.max_age_hours())
-        @if settings.slots() != 0 { ", slots " (settings.slots()) }
-    };
-    let mut known = vec![("Settings", limits)];
-    if !settings.config.is_empty() {
+    let values: Vec<_> = ServerGroupSettings::text_fields()
+        .map(|it| format!("{} {}", it.name, it.text(settings)))
+        .collect();
+    let mut known = vec![("Settings", html! { (values.join(", ")) })];
+    if !settings.conf.is_empty() {
         let config =
-            html! { @for (key, value) in &settings.config { div { code { (key) "=" (value) } } } };
+            html! { @for (key, value) in &settings.conf { div { code { (key) "=" (value) } } } };
         known.push(("Spark settings", config));
     }
     known

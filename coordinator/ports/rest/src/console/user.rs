@@ -2,8 +2,8 @@
 
 use axum::extract::Form;
 use axum::response::Response;
-use libra_proto::admin::{User, UserWork};
-use libra_service::{HandOver, Role};
+use libra_proto::admin::{HandOverResponse, User, UserWork};
+use libra_service::Role;
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -163,7 +163,7 @@ pub(super) async fn change(
     })
 }
 
-fn describe(handed: HandOver, from: &str, to: &str) -> Vec<String> {
+fn describe(handed: HandOverResponse, from: &str, to: &str) -> Vec<String> {
     let mut sentences = handed.failures;
     if !handed.objects.is_empty() {
         sentences.push(format!("{to} has got: {}.", handed.objects.join(", ")));

@@ -140,6 +140,18 @@ mod tests {
                 None => vec![format!("{at}: {value} fits none of {schema}")],
             };
         }
+        if let Some(parts) = schema["allOf"].as_array()
+            && parts.iter().all(|part| part["properties"].is_object())
+        {
+            let (mut properties, mut required) = (serde_json::Map::new(), Vec::new());
+            for part in parts {
+                properties.extend(part["properties"].as_object().unwrap().clone());
+                required.extend(part["required"].as_array().into_iter().flatten());
+            }
+            let merged =
+                json!({ "type": "object", "properties": properties, "required": required });
+            return wrong(document, &merged, value, at);
+        }
         let kinds = match &schema["type"] {
             Value::String(kind) => vec![kind.clone()],
             Value::Array(kinds) => kinds

@@ -65,6 +65,13 @@ fn full_document() -> openapi::OpenApi {
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
     components.add_security_scheme("token", bearer);
+    for (schema, field) in routes::message::GRPC_ONLY {
+        if let Some(RefOr::T(openapi::Schema::Object(schema))) = components.schemas.get_mut(schema)
+        {
+            schema.properties.remove(field);
+            schema.required.retain(|it| it != field);
+        }
+    }
     document.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
     let paths = &mut document.paths.paths;
     for (path, item) in paths.iter_mut() {

@@ -1,12 +1,12 @@
 //! `/groups`.
 
-use axum::Json;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use libra_api::{Group, GroupChange, GroupList};
+use axum::response::Response;
+use libra_proto::admin::{ChangeGroupResponse, Group, ListGroupsResponse};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::message::respond;
 use super::{Head, OLD_NODE, mark_if_stale};
 use crate::Api;
 use crate::extract::{NoBody, TextPath};
@@ -25,19 +25,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
-        (status = 200, description = "The groups", body = GroupList),
+        (status = 200, description = "The groups", body = ListGroupsResponse),
         (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let groups = api.service().groups(&caller).await?;
-    let answer = GroupList {
-        groups: groups.into_iter().map(Into::into).collect(),
-    };
-    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+    let answer = ListGroupsResponse { groups };
+    Ok(mark_if_stale(&api, stale, respond(answer)))
 }
 
 /// Shows a group.
@@ -56,12 +51,9 @@ pub(crate) async fn get(
     TextPath(group): TextPath<String>,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
-    let answer = Group::from(api.service().group(&caller, &group).await?);
-    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+    let (caller, stale) = head.reader(&api)?;
+    let answer = api.service().group(&caller, &group).await?;
+    Ok(mark_if_stale(&api, stale, respond(answer)))
 }
 
 /// Adds a user to a group. Neither has to exist. It counts for the user's next statement.
@@ -71,7 +63,7 @@ pub(crate) async fn get(
         ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
-        (status = 200, description = "The user is a member", body = GroupChange),
+        (status = 200, description = "The user is a member", body = ChangeGroupResponse),
         (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn add(
@@ -79,13 +71,13 @@ pub(crate) async fn add(
     TextPath((group, user)): TextPath<(String, String)>,
     head: Head,
     _: NoBody,
-) -> Result<Json<GroupChange>, Problem> {
+) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
         .service()
         .add_members(&head.caller(&api), &group, &[user])
         .await?;
-    Ok(Json(outcome.into()))
+    Ok(respond(outcome))
 }
 
 /// Removes a user from a group. It counts for the user's next statement.
@@ -95,7 +87,7 @@ pub(crate) async fn add(
         ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
-        (status = 200, description = "The user is no member", body = GroupChange),
+        (status = 200, description = "The user is no member", body = ChangeGroupResponse),
         (status = 409, description = "The group comes from elsewhere, the caller would be no admin, or a node is too old"),
     ))]
 pub(crate) async fn remove(
@@ -103,11 +95,11 @@ pub(crate) async fn remove(
     TextPath((group, user)): TextPath<(String, String)>,
     head: Head,
     _: NoBody,
-) -> Result<Json<GroupChange>, Problem> {
+) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
         .service()
         .remove_members(&head.caller(&api), &group, &[user])
         .await?;
-    Ok(Json(outcome.into()))
+    Ok(respond(outcome))
 }

@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod events;
 pub(crate) mod groups;
 pub(crate) mod me;
+pub(crate) mod message;
 pub(crate) mod pools;
 pub(crate) mod present;
 pub(crate) mod profile;
@@ -155,6 +156,14 @@ impl Head {
     /// from the request's arrival.
     pub(crate) fn caller(&self, api: &Api) -> Caller {
         self.caller_from(api, self.arrival)
+    }
+
+    /// Returns the caller of a GET whose only query parameter is `stale`, and the value of that parameter.
+    pub(crate) fn reader(&self, api: &Api) -> Result<(Caller, bool), Problem> {
+        let mut query = self.read_query(&[]);
+        let stale = query.flag("stale");
+        query.finish()?;
+        Ok((self.caller(api).with_stale_reads(stale), stale))
     }
 
     /// As [`Self::caller`], for work that may take as long as a long poll.

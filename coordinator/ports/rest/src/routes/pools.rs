@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{ChangePoolRequest, Pool, PoolList, PutPoolRequest, Timestamp};
-use libra_service::{PoolChange, PoolSnapshot};
+use libra_service::PoolSnapshot;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -25,10 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The pools", body = PoolList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let pools = api.service().pools(&caller).await?;
     let pools = pools.iter().map(view).collect();
     let answer = Json(PoolList { pools }).into_response();
@@ -51,22 +48,7 @@ pub(crate) async fn put(
     body: JsonBody<PutPoolRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let change = PoolChange {
-        weight: Some(body.value.weight),
-        min_share: Some(body.value.min_share),
-        scheduling_mode: Some(body.value.scheduling_mode),
-        max_running: Some(body.value.max_running),
-        max_run_seconds: Some(body.value.max_run_seconds),
-        max_read_bytes: Some(body.value.max_read_bytes),
-        reserved_slots: Some(body.value.reserved_slots),
-        reserved_cores: Some(body.value.reserved_cores),
-        preempt_after_seconds: Some(body.value.preempt_after_seconds),
-        server_group: body.value.server_group,
-        users: body.value.users,
-        groups: body.value.groups,
-        default_for_users: body.value.default_for_users,
-        default_for_groups: body.value.default_for_groups,
-    };
+    let change = body.value.0;
     let caller = head.caller(&api);
     let (pool, made) = api.service().put_pool(&caller, &name, &change).await?;
     let view = Json(view(&pool));
@@ -97,22 +79,7 @@ pub(crate) async fn patch(
     body: JsonBody<ChangePoolRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let change = PoolChange {
-        weight: body.value.weight,
-        min_share: body.value.min_share,
-        scheduling_mode: body.value.scheduling_mode,
-        max_running: body.value.max_running,
-        max_run_seconds: body.value.max_run_seconds,
-        max_read_bytes: body.value.max_read_bytes,
-        reserved_slots: body.value.reserved_slots,
-        reserved_cores: body.value.reserved_cores,
-        preempt_after_seconds: body.value.preempt_after_seconds,
-        server_group: body.value.server_group,
-        users: body.value.users,
-        groups: body.value.groups,
-        default_for_users: body.value.default_for_users,
-        default_for_groups: body.value.default_for_groups,
-    };
+    let change = body.value.0;
     let caller = head.caller(&api);
     let pool = api.service().change_pool(&caller, &name, &change).await?;
     Ok(Json(view(&pool)).into_response())

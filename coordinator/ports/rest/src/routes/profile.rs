@@ -35,10 +35,7 @@ pub(crate) async fn get(
     path: StatementPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let session = path.session.as_ref();
     let profile = api.service().profile(&caller, path.job, session).await?;
     Ok(mark_if_stale(&api, stale, Json(profile).into_response()))

@@ -1,14 +1,15 @@
 //! `/server-groups`.
 
-use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use libra_api::{Replacement, ServerGroup, ServerGroupList, ServerGroupSettings};
+use libra_api::PutServerGroupRequest;
+use libra_proto::admin::{ListServerGroupsResponse, ReplaceServersResponse, ServerGroup};
 use libra_service::OtherSettings;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::message::respond;
 use super::{Head, OLD_NODE, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, ServerGroupPath};
@@ -24,15 +25,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Lists the server groups, with their servers.
 #[utoipa::path(get, path = "/api/v1/server-groups", operation_id = "listServerGroups", tag = "server groups",
     params(("stale" = Option<bool>, Query, description = super::STALE)),
-    responses((status = 200, description = "The server groups", body = ServerGroupList)))]
+    responses((status = 200, description = "The server groups", body = ListServerGroupsResponse)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
-    let groups = api.service().server_groups(&caller).await?;
-    let server_groups = groups.into_iter().map(Into::into).collect();
-    let answer = Json(ServerGroupList { server_groups }).into_response();
+    let (caller, stale) = head.reader(&api)?;
+    let server_groups = api.service().server_groups(&caller).await?;
+    let answer = respond(ListServerGroupsResponse { server_groups });
     Ok(mark_if_stale(&api, stale, answer))
 }
 
@@ -51,12 +48,9 @@ pub(crate) async fn get(
     ServerGroupPath(name): ServerGroupPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
-    let group = ServerGroup::from(api.service().server_group(&caller, &name).await?);
-    Ok(mark_if_stale(&api, stale, Json(group).into_response()))
+    let (caller, stale) = head.reader(&api)?;
+    let group = api.service().server_group(&caller, &name).await?;
+    Ok(mark_if_stale(&api, stale, respond(group)))
 }
 
 /// Creates a server group, or replaces all its settings.
@@ -64,7 +58,7 @@ pub(crate) async fn get(
 /// Servers with another `config` are replaced. With settings, `default` launches its servers instead of using fixed ones.
 #[utoipa::path(put, path = "/api/v1/server-groups/{name}", operation_id = "putServerGroup", tag = "server groups",
     params(("name" = String, Path, description = "The server group's name", example = "bi")),
-    request_body = ServerGroupSettings,
+    request_body = PutServerGroupRequest,
     responses(
         (status = 200, description = "The server group as it is now", body = ServerGroup),
         (status = 201, description = "Created", body = ServerGroup,
@@ -75,20 +69,20 @@ pub(crate) async fn put(
     State(api): State<Api>,
     ServerGroupPath(name): ServerGroupPath,
     head: Head,
-    body: JsonBody<ServerGroupSettings>,
+    body: JsonBody<PutServerGroupRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let (caller, given) = (head.caller(&api), body.value.into());
+    let (caller, given) = (head.caller(&api), body.value.0);
     let outcome = api
         .service()
         .put_server_group(&caller, &name, &given, OtherSettings::Reset)
         .await?;
-    let group = Json(ServerGroup::from(outcome.group));
-    if outcome.created {
+    let group = respond(outcome.server_group);
+    if outcome.made {
         let location = [(header::LOCATION, format!("/api/v1/server-groups/{name}"))];
         Ok((StatusCode::CREATED, location, group).into_response())
     } else {
-        Ok(group.into_response())
+        Ok(group)
     }
 }
 
@@ -101,7 +95,7 @@ pub(crate) async fn put(
             "Sessions leave the old servers even if they lose something, and streaming queries are cancelled"),
     ),
     responses(
-        (status = 200, description = "The servers will be replaced, if there are any", body = Replacement),
+        (status = 200, description = "The servers will be replaced, if there are any", body = ReplaceServersResponse),
         (status = 404, description = "No such server group"),
         (status = 409, description = OLD_NODE),
     ))]
@@ -115,12 +109,8 @@ pub(crate) async fn replace(
     let force = query.flag("force");
     query.finish()?;
     let caller = head.caller(&api);
-    let (group, changed) = api.service().replace_servers(&caller, &name, force).await?;
-    Ok(Json(Replacement {
-        changed,
-        server_group: group.into(),
-    })
-    .into_response())
+    let outcome = api.service().replace_servers(&caller, &name, force).await?;
+    Ok(respond(outcome))
 }
 
 /// Deletes a server group, closes its sessions and ends its servers.

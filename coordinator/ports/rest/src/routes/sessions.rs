@@ -120,10 +120,7 @@ pub(crate) async fn get(
     SessionPath(id): SessionPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let session = api.service().session_or_new_default(&caller, &id).await?;
     let view = Json(view(&caller, &session));
     Ok(mark_if_stale(&api, stale, view.into_response()))

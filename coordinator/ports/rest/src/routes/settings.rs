@@ -22,10 +22,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The settings", body = SettingList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let answer = view(&api.service().settings(&caller).await?).into_response();
     Ok(mark_if_stale(&api, stale, answer))
 }

@@ -1,12 +1,13 @@
 //! `/users`.
 
-use axum::Json;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use libra_api::{HandOverRequest, HandedOver, User, UserChange, UserList};
+use axum::response::Response;
+use libra_api::HandOverRequest;
+use libra_proto::admin::{ChangeUserResponse, HandOverResponse, ListUsersResponse, User};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::message::respond;
 use super::{Head, OLD_NODE, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, UserPath};
@@ -27,19 +28,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
-        (status = 200, description = "The users", body = UserList),
+        (status = 200, description = "The users", body = ListUsersResponse),
         (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let users = api.service().users(&caller).await?;
-    let answer = UserList {
-        users: users.into_iter().map(Into::into).collect(),
-    };
-    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+    let answer = ListUsersResponse { users };
+    Ok(mark_if_stale(&api, stale, respond(answer)))
 }
 
 /// Shows a user. Plain users see only themselves.
@@ -58,13 +54,9 @@ pub(crate) async fn get(
     UserPath(user): UserPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let (caller, stale) = head.reader(&api)?;
     let details = api.service().user(&caller, user.as_str()).await?;
-    let answer = User::from(details.user.unwrap_or_default());
-    Ok(mark_if_stale(&api, stale, Json(answer).into_response()))
+    Ok(mark_if_stale(&api, stale, respond(details.user)))
 }
 
 /// Locks a user out on all ports, and ends their sessions, statements and batches.
@@ -74,7 +66,7 @@ pub(crate) async fn get(
         ("force" = Option<bool>, Query, description = "Also accept a user whom Libra has never seen"),
     ),
     responses(
-        (status = 200, description = "The user is disabled", body = UserChange),
+        (status = 200, description = "The user is disabled", body = ChangeUserResponse),
         (status = 404, description = "No such user"),
         (status = 409, description = "The user is the caller, or a node is too old"),
     ))]
@@ -83,7 +75,7 @@ pub(crate) async fn disable(
     UserPath(user): UserPath,
     head: Head,
     _: NoBody,
-) -> Result<Json<UserChange>, Problem> {
+) -> Result<Response, Problem> {
     let mut query = head.query(&["force"]);
     let force = query.flag("force");
     query.finish()?;
@@ -91,7 +83,7 @@ pub(crate) async fn disable(
         .service()
         .disable_user(&head.caller(&api), user.as_str(), force)
         .await?;
-    Ok(Json(outcome.into()))
+    Ok(respond(outcome))
 }
 
 /// Lets a disabled user in again, with the tokens that they had.
@@ -100,7 +92,7 @@ pub(crate) async fn disable(
         ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
     ),
     responses(
-        (status = 200, description = "The user is enabled", body = UserChange),
+        (status = 200, description = "The user is enabled", body = ChangeUserResponse),
         (status = 404, description = "No such user"),
         (status = 409, description = OLD_NODE),
     ))]
@@ -109,13 +101,13 @@ pub(crate) async fn enable(
     UserPath(user): UserPath,
     head: Head,
     _: NoBody,
-) -> Result<Json<UserChange>, Problem> {
+) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
         .service()
         .enable_user(&head.caller(&api), user.as_str())
         .await?;
-    Ok(Json(outcome.into()))
+    Ok(respond(outcome))
 }
 
 /// Gives all that a user owns to another one. After a timeout or after `failures`, repeat the request.
@@ -125,22 +117,18 @@ pub(crate) async fn enable(
     ),
     request_body = HandOverRequest,
     responses(
-        (status = 200, description = "What was handed over, and what was not", body = HandedOver),
+        (status = 200, description = "What was handed over, and what was not", body = HandOverResponse),
     ))]
 pub(crate) async fn hand_over(
     State(api): State<Api>,
     UserPath(user): UserPath,
     head: Head,
     body: JsonBody<HandOverRequest>,
-) -> Result<Json<HandedOver>, Problem> {
+) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
         .service()
         .hand_over(&head.patient_caller(&api), user.as_str(), &body.value.to)
         .await?;
-    Ok(Json(HandedOver {
-        objects: outcome.objects,
-        warnings: outcome.warnings,
-        failures: outcome.failures,
-    }))
+    Ok(respond(outcome))
 }

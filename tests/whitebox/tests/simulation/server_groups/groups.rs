@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use libra_proto::admin;
 use libra_proto::registry::ServerGroupSettings;
-use libra_service::{OtherSettings, PoolChange};
+use libra_service::{FieldChanges, OtherSettings};
 use tokio::time::{Instant, sleep};
 
 use crate::spark_cluster::Driver;
@@ -65,10 +64,7 @@ impl Groups {
             );
         }
         let pool = world.at(leader, |inside| async move {
-            let change = PoolChange {
-                server_group: Some(GROUPS[0].to_owned()),
-                ..PoolChange::default()
-            };
+            let change = FieldChanges::default().with("serverGroup", GROUPS[0]);
             let caller = inside.service.caller(Instant::now());
             anyhow::Ok(
                 inside
@@ -107,13 +103,11 @@ impl Groups {
             .entry(group)
             .or_default()
             .push(settings.clone());
-        let given = admin::ServerGroupSettings {
-            min: Some(settings.min.into()),
-            max: Some(settings.max.into()),
-            spare: Some(settings.spare.into()),
-            config: settings.conf.clone().into_iter().collect(),
-            ..admin::ServerGroupSettings::default()
-        };
+        let given = FieldChanges::default()
+            .with("min", settings.min)
+            .with("max", settings.max)
+            .with("spare", settings.spare)
+            .with("config", &settings.conf);
         let put = || async {
             let (name, given) = (group.parse()?, given.clone());
             let put = self
