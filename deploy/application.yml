@@ -217,8 +217,6 @@ libra:
   rights: "off"
   # What agents may do through /mcp: read, write or off.
   mcp: read
-  # Where Spark locks tables: registry, or also files for older plug-ins; default: registry in a new cluster.
-  # table-locks:
   audit:
     # File for one JSON line per statement, change and refusal; unset = no audit.
     # file:

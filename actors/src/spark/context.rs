@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
-use super::plugin_calls::{Hello, OLD_PLUGIN, PROBE_SESSION, PROTOCOL};
+use super::plugin_calls::{Hello, PROBE_SESSION, PROTOCOL};
 use super::session_state::{OPEN_KEY, Open};
 
 /// Error message of grpc-java when the server's code throws an exception. Without a SparkContext, this also
@@ -128,11 +128,7 @@ impl Client {
         let open = json!(Open::empty(self.endpoint().user_id(), PROBE_SESSION));
         self.set_in_plugin(OPEN_KEY, open.to_string(), limit)
             .await?;
-        let is_refused = self.state().is_some_and(|it| it.refuses_old_plugins())
-            && self.has_old_plugin().await?;
-        let [problem, cure] = OLD_PLUGIN;
-        let problem = problem.to_owned();
-        Ok(is_refused.then_some(Unusable { problem, cure }))
+        Ok(None)
     }
 
     /// Asks Spark to analyze the plan of `spark.range(1)`. The inner error is the server's answer.

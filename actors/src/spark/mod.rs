@@ -49,8 +49,8 @@ pub use plugin_calls::{
     PromiseReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use pushed_state::{
-    GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON,
-    Revision, StateSource,
+    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
+    StateSource,
 };
 pub use seal::Poisoned;
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};

@@ -40,8 +40,8 @@ const CALL_HEADER: &str = "libra-call";
 const REVISION_HEADER: &str = "libra-revision";
 /// The trailer by which the plug-in says that it has refused a statement because its state is too old.
 const BEHIND_TRAILER: &str = "libra-behind";
-/// The request header that says where a statement takes its locks.
-const LOCKS_HEADER: &str = "libra-locks";
+/// The request header with the id of the registry in which a statement takes its locks.
+const REGISTRY_HEADER: &str = "libra-registry";
 /// The request header that asks for the result key of a query.
 pub(super) const REUSE_HEADER: &str = "libra-reuse-bin";
 
@@ -81,12 +81,6 @@ const CORES_FEATURE: &str = "cores";
 const RESERVES_FEATURE: &str = "reserves";
 const REUSE_FEATURE: &str = "reuse";
 const STOPPED_WRITE_FEATURE: &str = "stopped-write";
-
-/// Why Libra refuses a server with an old plug-in, and what an operator can do.
-pub(super) const OLD_PLUGIN: [&str; 2] = [
-    "its plug-in locks tables only in files, where other writers do not look",
-    "install the plug-in of this release and restart Spark; until then: libra admin settings set table-locks files",
-];
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -328,14 +322,6 @@ impl Client {
             .await
     }
 
-    /// Whether Spark has a plug-in that locks only in files.
-    ///
-    /// # Errors
-    /// When Spark gives no answer in time.
-    pub async fn has_old_plugin(&self) -> Result<bool, SparkError> {
-        Ok(!self.takes_locks().await? && self.ask_plugin(TASKS_KEY.to_owned()).await?.is_some())
-    }
-
     /// Gives the plug-in the answer to its last report, and waits up to 2 s for its next one. `None` without a plug-in.
     ///
     /// # Errors
@@ -521,12 +507,8 @@ impl Client {
     /// Sends this state to the plug-in. If the plug-in already has a later state, it keeps the later state.
     ///
     /// # Errors
-    /// When Spark gives no answer in time, or the plug-in is too old. Without the state it refuses all statements.
+    /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
-        if state.refuses_old_plugins() && self.has_old_plugin().await? {
-            let message = format!("{}: {}", self.endpoint().name(), OLD_PLUGIN.join("; "));
-            return Err(SparkError::rejected(&message));
-        }
         // An error is impossible, because the state consists only of texts and numbers.
         let state = serde_json::to_string(state).unwrap_or_default();
         let revision = self.set_in_plugin(STATE_KEY, state, CALL_LIMIT).await?;
@@ -674,7 +656,7 @@ impl Client {
 
 fn state_headers(state: Option<&PushedState>) -> HeaderMap {
     let revision = state.map(|it| (REVISION_HEADER, it.revision.to_string()));
-    let locks = state.and_then(|it| Some((LOCKS_HEADER, it.locks.as_ref()?.to_string())));
+    let registry = state.and_then(|it| Some((REGISTRY_HEADER, it.registry_id.clone()?)));
     let header = |(name, value)| {
         Some((
             HeaderName::from_static(name),
@@ -683,7 +665,7 @@ fn state_headers(state: Option<&PushedState>) -> HeaderMap {
     };
     revision
         .into_iter()
-        .chain(locks)
+        .chain(registry)
         .filter_map(header)
         .collect()
 }
@@ -730,7 +712,7 @@ mod tests {
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
                 MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
-                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, LOCKS_HEADER, REUSE_HEADER],
+                CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, REUSE_HEADER],
         });
         assert_eq!(names, example("names"));
         check::<Hello>("hello");
@@ -759,7 +741,7 @@ mod tests {
     fn state_and_caller_are_as_in_the_examples() {
         let (rights, groups) = (&example("state")["rights"], ["analysts".to_owned()]);
         let state = PushedState {
-            locks: None,
+            registry_id: None,
             revision: Revision {
                 clock_ms: 1_767_225_600_042,
                 index: 17,

@@ -52,25 +52,10 @@ pub struct PushedState {
     pub revision: Revision,
     pub pools: Vec<PushedPool>,
     pub rights: PushedRights,
-    /// Where statements take their locks; `None` during an upgrade from a build without locks in the registry. Each
-    /// statement carries this in a header, because several clusters can share a Spark server.
+    /// The registry in which statements take their locks; `None` until it has an id. Each statement carries the id in a
+    /// header, because several clusters can share a Spark server.
     #[serde(skip)]
-    pub locks: Option<LockPlace>,
-}
-
-/// Where a statement or a batch takes its locks. The plug-in gets it as `registry:ID` or `files:ID`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LockPlace {
-    pub registry_id: String,
-    /// Whether lock files are used beside the registry, so that older plug-ins see the locks.
-    pub has_files: bool,
-}
-
-impl fmt::Display for LockPlace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let place = if self.has_files { "files" } else { "registry" };
-        write!(f, "{place}:{}", self.registry_id)
-    }
+    pub registry_id: Option<String>,
 }
 
 /// Who may do what in Spark.
@@ -169,11 +154,6 @@ impl PushedState {
             runs_again: access.runs_again,
         };
         json_header(CALLER_HEADER, &caller)
-    }
-
-    /// Whether a plug-in that locks only in files would go unseen by other writers.
-    pub fn refuses_old_plugins(&self) -> bool {
-        self.locks.as_ref().is_some_and(|it| !it.has_files)
     }
 
     /// Whether a statement with this access must not run without the plug-in.

@@ -18,7 +18,7 @@ use super::parse::{
 use super::ports::{PORTS, Port};
 use super::settings::{
     AuditedSql, Authentication, Config, DEFAULT_SESSIONS, LogFormat, McpMode, Node, RIGHTS_MODES,
-    Secret, TABLE_LOCKS,
+    Secret,
 };
 use super::{proxies, server_groups};
 
@@ -786,11 +786,6 @@ static OTHER_KEYS: &[Key] = &[
             ];
             put(&mut c.mcp, word(v, &modes))
         },
-    ),
-    unset(
-        "libra.table-locks",
-        "Where Spark locks tables: registry, or also files for older plug-ins; default: registry in a new cluster",
-        |c, v| put(&mut c.table_locks, word(v, &TABLE_LOCKS)),
     ),
     unset(
         "libra.audit.file",

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use libra_proto::registry::{
     DefaultSession, Members, Mode, PoolRecord, RightsMode, SchedulingMode, ServerGroupSettings,
-    TableLocks,
 };
 use libra_proto::types::{Address, NodeId};
 
@@ -35,8 +34,6 @@ pub struct Config {
     pub mcp: McpMode,
     /// `libra.security`: authentication and roles.
     pub security: Security,
-    /// Where Spark keeps the locks and versions of tables.
-    pub table_locks: TableLocks,
     pub tls: Tls,
     pub audit: Audit,
     pub log: Log,
@@ -278,12 +275,6 @@ pub(super) const RIGHTS_MODES: [(&str, RightsMode); 3] = [
     ("off", RightsMode::Off),
     ("report", RightsMode::Report),
     ("on", RightsMode::On),
-];
-
-/// The values of `libra.table-locks`.
-pub(super) const TABLE_LOCKS: [(&str, TableLocks); 2] = [
-    ("registry", TableLocks::Registry),
-    ("files", TableLocks::Files),
 ];
 
 /// The values of `libra.session.default`.
@@ -532,7 +523,6 @@ impl Config {
     pub(super) fn blank() -> Self {
         Self {
             mcp: McpMode::default(),
-            table_locks: TableLocks::Unspecified,
             node: Node::default(),
             cluster: Cluster::default(),
             session: Session::default(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::registry::{Lock, LockOwner, TableLocks};
+use libra_proto::registry::{Lock, LockOwner};
 use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport, QueuedLock};
 
 use super::state::Registry;
@@ -15,12 +15,6 @@ impl Registry {
     /// Tells this registry from those of other clusters. `None` until all nodes know locks.
     pub fn registry_id(&self) -> Option<&str> {
         Some(&self.records.folder_versions.as_ref()?.registry_id)
-    }
-
-    /// Whether Spark keeps locks and versions in files too.
-    pub fn has_lock_files(&self) -> bool {
-        let settings = self.records.settings;
-        settings.is_none_or(|it| it.table_locks() != TableLocks::Registry)
     }
 
     /// The Spark processes that have asked for locks, and are not known to have ended.

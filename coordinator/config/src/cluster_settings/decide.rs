@@ -6,13 +6,11 @@ use std::collections::BTreeMap;
 
 use libra_proto::registry::{
     ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
-    TableLocks, command,
+    command,
 };
-use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL, TABLE_LOCKS_LEVEL};
+use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL};
 
-use super::table::{
-    DEFAULT_SESSION, MODE, REUSE, SETTINGS, Setting, TABLE_LOCKS, apply_settings, settings_of,
-};
+use super::table::{DEFAULT_SESSION, MODE, REUSE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -77,12 +75,6 @@ impl RegistrySettings {
             let recorded = recorded(DEFAULT_SESSION).map(|it| it.default_session());
             settings.set_default_session(recorded.unwrap_or(own.usual_default_session()));
         }
-        if self.level < TABLE_LOCKS_LEVEL {
-            settings.set_table_locks(TableLocks::Unspecified);
-        } else if !chosen.values.contains_key(TABLE_LOCKS) {
-            let recorded = recorded(TABLE_LOCKS).map(|it| it.table_locks());
-            settings.set_table_locks(recorded.unwrap_or(TableLocks::Registry));
-        }
         if self.level < REUSE_LEVEL {
             settings.reuse_results = None;
         } else if !chosen.values.contains_key(REUSE) {
@@ -116,7 +108,6 @@ impl RegistrySettings {
             let value = read(own);
             let is_in_file = match *name {
                 DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
-                TABLE_LOCKS => own.table_locks != TableLocks::Unspecified,
                 REUSE => own.results.reuse.is_some(),
                 _ => value != read(&usual),
             };

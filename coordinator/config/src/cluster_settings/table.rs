@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{
-    DefaultSession, Mode, RightsMode, SchedulingMode, Settings, TableLocks,
-};
+use libra_proto::registry::{DefaultSession, Mode, RightsMode, SchedulingMode, Settings};
 
 use crate::settings::{DEFAULT_SESSIONS, RIGHTS_MODES};
 use crate::{Config, Key, show_bytes};
@@ -26,9 +24,6 @@ pub(super) const MODE: &str = "session.mode";
 /// What the session name `default` means. Its default depends on whether users log in. So the registry records the value
 /// once, and keeps it until somebody chooses another one.
 pub(super) const DEFAULT_SESSION: &str = "session.default";
-
-/// Where Spark locks tables. An upgraded cluster keeps its files until somebody chooses the registry.
-pub(super) const TABLE_LOCKS: &str = "table-locks";
 
 /// An upgraded cluster reuses no results until somebody chooses that.
 pub(super) const REUSE: &str = "results.reuse";
@@ -102,14 +97,6 @@ pub(super) const SETTINGS: &[Setting] = &[
         c.limits.statements_per_user.to_string()
     }),
     setting("rights", |c| rights(c.security.rights)),
-    Setting {
-        name: TABLE_LOCKS,
-        since: libra_proto::types::TABLE_LOCKS_LEVEL,
-        read: |c| match c.table_locks {
-            TableLocks::Unspecified | TableLocks::Registry => "registry".to_owned(),
-            TableLocks::Files => "files".to_owned(),
-        },
-    },
     setting("spark.scheduler.mode", |c| {
         scheduling(c.spark.scheduler_mode)
     }),
@@ -178,7 +165,6 @@ pub fn settings_of(config: &Config) -> Settings {
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
         default_session: config.session.default.into(),
-        table_locks: config.table_locks.into(),
         reuse_results: config.results.reuse,
     }
 }
@@ -188,10 +174,6 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
     config.session.default = match settings.default_session() {
         DefaultSession::Unspecified => DefaultSession::Shared,
-        chosen => chosen,
-    };
-    config.table_locks = match settings.table_locks() {
-        TableLocks::Unspecified => TableLocks::Files,
         chosen => chosen,
     };
     config.results.reuse = Some(settings.reuse_results());
@@ -278,7 +260,6 @@ mod tests {
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
             DEFAULT_SESSION => "per-user",
-            TABLE_LOCKS => "files",
             REUSE => "false",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
@@ -298,7 +279,6 @@ mod tests {
                 Some((setting.read)(&config).as_str()),
                 key.default
                     .or((setting.name == DEFAULT_SESSION).then_some("shared"))
-                    .or((setting.name == TABLE_LOCKS).then_some("registry"))
                     .or((setting.name == REUSE).then_some("true")),
                 "{}",
                 setting.name

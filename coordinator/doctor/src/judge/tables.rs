@@ -7,18 +7,11 @@ use libra_proto::admin::{PromiseState, TableLock};
 use super::{Check, Facts, Findings, Severity, listed};
 
 /// The settings that an upgrade does not change: key, finding and cure.
-const AS_BEFORE_UPGRADE: [(&str, &str, &str); 2] = [
-    (
-        "libra.table-locks",
-        "table-locks is files, as before the upgrade: writes need access outside of their tables, and more requests",
-        "when all Spark servers have the new plug-in: libra admin settings set table-locks registry",
-    ),
-    (
-        "libra.results.reuse",
-        "results.reuse is false, as before the upgrade: Spark computes equal queries again and again",
-        "libra admin settings set results.reuse true (or false, to keep it so)",
-    ),
-];
+const AS_BEFORE_UPGRADE: [(&str, &str, &str); 1] = [(
+    "libra.results.reuse",
+    "results.reuse is false, as before the upgrade: Spark computes equal queries again and again",
+    "libra admin settings set results.reuse true (or false, to keep it so)",
+)];
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     promises(facts, findings);

@@ -22,7 +22,6 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::rejection::refused;
-use crate::spark::plugin_state::lock_place;
 use crate::{BackgroundService, Caller, Service, ServiceError, batch_submit};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
@@ -145,7 +144,6 @@ impl Service {
             batch: id.0,
             process_id: report.driver.clone(),
             secret_hash: secret_hash.clone(),
-            takes_locks,
         });
         let batch = match self.try_propose(caller, admit).await? {
             Ok(applied::Result::Batch(batch)) => batch,
@@ -161,15 +159,15 @@ impl Service {
         let config = self.config();
         let launch = config.batch_launch().unwrap_or_default();
         let mut submit = batch_submit(&config, &launch, &batch);
-        if let Some(place) = self.view(lock_place) {
-            if !place.has_files && !takes_locks {
+        if let Some(registry_id) = self.view(|it| it.registry_id().map(str::to_owned)) {
+            if !takes_locks {
                 return self.refuse_old_plugin(caller, id, report).await;
             }
             let (secret, urls) = (
                 program_secret(&batch),
                 self.rest_urls(self.leader_id()).join(","),
             );
-            let value = format!("{place} /spark/batches/{id}/locks {secret} {urls}");
+            let value = format!("{registry_id} /spark/batches/{id}/locks {secret} {urls}");
             submit.environment.insert(LOCKS_VARIABLE.to_owned(), value);
         }
         let files = batch.uploads.iter().map(|upload| BatchFile {

@@ -13,7 +13,7 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
-use libra_proto::registry::{DefaultSession, TableLocks};
+use libra_proto::registry::DefaultSession;
 use libra_proto::types::REUSE_LEVEL;
 use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
@@ -244,8 +244,6 @@ fn unchosen_settings(registry: &Registry) -> Vec<String> {
     let is_unchosen = registry.has_shared_session()
         && registry.feature_level() >= DEFAULT_SESSION_LEVEL
         && registry.default_session() == DefaultSession::Unspecified;
-    let locks = registry.registry_id().and(registry.settings());
-    let has_unchosen_locks = locks.is_some_and(|it| it.table_locks() == TableLocks::Unspecified);
     let has_unchosen_reuse = registry.feature_level() >= REUSE_LEVEL
         && registry
             .settings()
@@ -253,7 +251,6 @@ fn unchosen_settings(registry: &Registry) -> Vec<String> {
     let keys = [
         (has_unchosen_reuse, "libra.results.reuse"),
         (is_unchosen, "libra.session.default"),
-        (has_unchosen_locks, "libra.table-locks"),
     ];
     keys.iter()
         .filter(|it| it.0)

@@ -1,8 +1,7 @@
 //! Use cases: read and change the cluster's settings.
 
 use libra_config::cluster_settings::{self, InvalidSetting, SettingView};
-use libra_proto::registry::{RejectionCode, TableLocks, command};
-use libra_raft::registry::Registry;
+use libra_proto::registry::{RejectionCode, command};
 
 use crate::registry::stored_settings;
 use crate::{Caller, FieldError, Service, ServiceError, refused};
@@ -49,12 +48,6 @@ impl Service {
             let Some(command) = next.map_err(invalid)? else {
                 return Ok((self.settings_here(), changed));
             };
-            if let command::Kind::PutSettings(put) = &command
-                && put.settings.unwrap_or_default().table_locks() == TableLocks::Registry
-                && self.view(Registry::has_lock_files)
-            {
-                self.check_no_old_plugins().await?;
-            }
             let is_change = matches!(command, command::Kind::PutSettings(_));
             match self.try_propose(caller, command).await? {
                 Ok(_) => changed |= is_change,

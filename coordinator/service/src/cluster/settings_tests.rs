@@ -122,7 +122,6 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     alone.scheduler.slots = 5;
     alone.session.mode = Mode::Isolated;
     alone.session.default = DefaultSession::PerUser;
-    alone.table_locks = libra_proto::registry::TableLocks::Registry;
     alone.results.reuse = Some(false);
     cluster.start(&alone);
     assert_eq!(
@@ -227,7 +226,7 @@ fn an_upgraded_cluster_shares_its_default_session_until_somebody_chooses() {
 }
 
 #[test]
-fn only_an_upgraded_cluster_has_lock_files_and_no_reuse_until_somebody_chooses() {
+fn only_an_upgraded_cluster_has_no_reuse_until_somebody_chooses() {
     for own in [node(1), Config::default()] {
         for level in [OLDEST_LEVEL, FEATURE_LEVEL] {
             let mut cluster = Cluster::default();
@@ -235,20 +234,10 @@ fn only_an_upgraded_cluster_has_lock_files_and_no_reuse_until_somebody_chooses()
                 cluster.register(2, level);
                 cluster.start(&own);
             }
-            assert_eq!(cluster.0.has_lock_files(), level == OLDEST_LEVEL);
             assert_eq!(cluster.0.reuses_results(), level != OLDEST_LEVEL);
-            assert_eq!(
-                cluster.change(
-                    &own,
-                    &[
-                        ("table-locks", Some("registry")),
-                        ("results.reuse", Some("true"))
-                    ]
-                ),
-                []
-            );
+            assert_eq!(cluster.change(&own, &[("results.reuse", Some("true"))]), []);
             cluster.start(&own);
-            assert!(!cluster.0.has_lock_files() && cluster.0.reuses_results());
+            assert!(cluster.0.reuses_results());
         }
     }
 }

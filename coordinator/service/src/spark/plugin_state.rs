@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, LockPlace, PushedPool, PushedRights, PushedState, PushedUser, Revision,
-    StateSource,
+    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, Revision, StateSource,
 };
 use libra_proto::registry::{Grant, Members, RightsMode};
 use libra_raft::Handle;
@@ -52,7 +51,9 @@ impl StateSource for PluginState {
         if let Some(new) = new {
             last.seen = new.revision;
             let old = &last.state;
-            if (&new.pools, &new.rights, &new.locks) != (&old.pools, &old.rights, &old.locks) {
+            if (&new.pools, &new.rights, &new.registry_id)
+                != (&old.pools, &old.rights, &old.registry_id)
+            {
                 last.state = Arc::new(new);
             }
         }
@@ -63,13 +64,6 @@ impl StateSource for PluginState {
 fn revision_of(registry: &Registry) -> Revision {
     let (clock_ms, index) = registry.settings_changed_at();
     Revision { clock_ms, index }
-}
-
-pub(crate) fn lock_place(registry: &Registry) -> Option<LockPlace> {
-    Some(LockPlace {
-        registry_id: registry.registry_id()?.to_owned(),
-        has_files: registry.has_lock_files(),
-    })
 }
 
 fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
@@ -101,7 +95,7 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
     });
     PushedState {
         revision: revision_of(registry),
-        locks: lock_place(registry),
+        registry_id: registry.registry_id().map(str::to_owned),
         pools: pools.collect(),
         rights: PushedRights {
             mode: match mode {

@@ -3,7 +3,6 @@
 use futures::future::join_all;
 use libra_actors::spark::{Client, ClientOptions, PromiseReport, SparkError};
 use libra_proto::admin::{Promise, PromiseState};
-use libra_proto::types::BatchId;
 use libra_raft::registry::Registry;
 
 use crate::{Caller, Service, ServiceError};
@@ -46,32 +45,6 @@ impl Service {
                 })
             });
         Ok(join_all(answers).await.into_iter().flatten().collect())
-    }
-
-    /// Refuses to give up the lock files while a server or batch may know no other locks.
-    pub(crate) async fn check_no_old_plugins(&self) -> Result<(), ServiceError> {
-        let answers = self
-            .all_servers()
-            .into_iter()
-            .map(|(server, client)| async move {
-                match client.has_old_plugin().await {
-                    Ok(is_old) => is_old.then(|| format!("{server} has an older plug-in")),
-                    Err(_) => Some(format!("{server} does not answer")),
-                }
-            });
-        let mut reasons: Vec<String> = join_all(answers).await.into_iter().flatten().collect();
-        self.view(|registry| {
-            let running = registry.unfinished_batches();
-            let old = running.filter(|it| it.driver.as_ref().is_some_and(|it| !it.takes_locks));
-            reasons.extend(
-                old.map(|it| format!("{} runs, which locks only in files", BatchId(it.batch))),
-            );
-        });
-        if reasons.is_empty() {
-            return Ok(());
-        }
-        let allowed = format!("files, while {}", reasons.join(", and "));
-        Err(ServiceError::invalid("table-locks", "registry", allowed))
     }
 
     /// The servers that can run statements, with their names.

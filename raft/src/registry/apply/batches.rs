@@ -85,14 +85,12 @@ impl Step<'_> {
         }
         let log_nodes = self.registry.log_nodes_for(&[], id.0);
         let holders = self.registry.holders(&log_nodes);
-        let takes_locks = command.takes_locks && self.registry.registry_id().is_some();
         let now = self.now;
         self.registry.update_batch(id, |batch| {
             batch.set_state(BatchState::Running);
             batch.started_at_ms = now;
             batch.driver = Some(BatchDriver {
                 process_id: command.process_id.clone(),
-                takes_locks,
                 ..BatchDriver::default()
             });
             batch.log = Some(BatchLog {

@@ -1,9 +1,7 @@
 //! Changes the settings of the cluster.
 
 use libra_proto::events::{SettingsChanged, event};
-use libra_proto::registry::{
-    DefaultSession, Mode, PutSettings, RejectionCode, Settings, TableLocks, applied,
-};
+use libra_proto::registry::{DefaultSession, Mode, PutSettings, RejectionCode, Settings, applied};
 use libra_proto::types::REUSE_LEVEL;
 
 use super::{Outcome, Step, malformed};
@@ -39,9 +37,6 @@ impl Step<'_> {
         if self.registry.feature_level() < DEFAULT_SESSION_LEVEL {
             // Older builds do not store this setting.
             settings.set_default_session(DefaultSession::Unspecified);
-        }
-        if self.registry.registry_id().is_none() {
-            settings.set_table_locks(TableLocks::Unspecified);
         }
         if self.registry.feature_level() < REUSE_LEVEL {
             settings.reuse_results = None;

@@ -53,7 +53,6 @@ fn launch(batch: u64, attempt: u32, secret: &[u8]) -> Kind {
 
 fn admit(batch: u64, process: &str, secret: &[u8]) -> Kind {
     Kind::AdmitDriver(AdmitDriver {
-        takes_locks: true,
         batch,
         process_id: process.to_owned(),
         secret_hash: secret.to_vec(),

@@ -191,7 +191,6 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         running_batches: 0,
         uploaded_bytes: 0,
         default_session: 0,
-        table_locks: 0,
         reuse_results: None,
     }
 }

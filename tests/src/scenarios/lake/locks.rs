@@ -1,15 +1,13 @@
 //! Two OVERWRITEs of one table, while something happens to the first. The table must never have the rows of both.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use futures::future::try_join;
 use libra_proto::types::LOCK_TIMEOUT;
 use tokio::time::timeout;
 
-use super::site::{Site, TIME_LIMIT, User, Write, admin, publishes};
-use crate::harness::{HeldRequest, Signal, State, Statement, sleep_for, until};
+use super::site::{Site, User, Write, publishes};
+use crate::harness::{HeldRequest, Signal, State, Statement};
 use crate::report::Report;
 use crate::scene::succeeded;
 
@@ -166,131 +164,4 @@ async fn the_owner_dies(
         report,
     )
     .await
-}
-
-/// Replaces three coordinators and then two servers, one by one, while a user writes.
-pub(super) async fn upgrade(site: &mut Site, report: &mut Report) -> Result<()> {
-    const SWITCH: &str = "settings set table-locks registry";
-    const RESERVE: &str = "pools set interactive --reserved-slots 1 --reserved-cores 1";
-    let [ann, ben] = &site.users().await?;
-    let table = &ann.create("kept", "parquet").await?;
-    let (written, is_done) = (Cell::new(0), Cell::new(false));
-    let load = async {
-        while !is_done.get() {
-            let marker = written.get() + 1;
-            ann.run(&Write::Insert.sql(table, marker)).await?;
-            ben.check(
-                table,
-                &Vec::from_iter(0..=marker),
-                "writes during the upgrade",
-                report,
-            )
-            .await?;
-            written.set(marker);
-        }
-        anyhow::Ok(())
-    };
-    let replace = async {
-        for id in site.cluster.ids() {
-            if id > 1 {
-                let refused = admin(site.cluster.node(1)?, RESERVE).await?;
-                ensure!(refused.err.contains("until all nodes run"), "{refused:?}");
-            }
-            site.cluster.terminate(id).await?;
-            site.cluster.restart(id).await?;
-            let before = written.get();
-            until("two more writes", TIME_LIMIT, || async {
-                Ok(written.get() > before + 1)
-            })
-            .await?;
-        }
-        is_done.set(true);
-        Ok(())
-    };
-    try_join(load, replace).await?;
-    site.cluster.until_registries_equal().await?;
-
-    let old = replace_server(site, 0).await?;
-    let refused = site.admin(SWITCH).await?;
-    ensure!(refused.err.contains("has an older plug-in"), "{refused:?}");
-    let doctor = site.admin("doctor").await?;
-    ensure!(doctor.out.contains(RESERVE), "{doctor:?}");
-    site.admin(RESERVE).await?.expect(0)?;
-    let [new, ben] = &site.users().await?;
-    let race = async |first: &User, second: &User, table: &str| {
-        first.create(table, "parquet").await?;
-        let (job, held) = begin_held(site, first, table, true).await?;
-        let waiter = second.begin(&Write::Overwrite.sql(table, 2)).await?;
-        sleep_for(2 * LOCK_TIMEOUT).await;
-        drop(held);
-        succeeded(&first.ended(&job).await?)?;
-        succeeded(&second.ended(&waiter).await?)
-    };
-    try_join(race(new, ben, "new_first"), race(ben, new, "old_first")).await?;
-    new.check(
-        "new_first",
-        &[2],
-        "the old plug-in waits for the new one",
-        report,
-    )
-    .await?;
-    ben.check(
-        "old_first",
-        &[2],
-        "the new plug-in waits for the old one",
-        report,
-    )
-    .await?;
-
-    replace_server(site, 1).await?;
-    ensure!(site.admin("doctor").await?.out.contains(SWITCH));
-    let [ann, ben] = &site.users().await?;
-    ben.check(
-        table,
-        &Vec::from_iter(0..=written.get()),
-        "rows after the upgrade",
-        report,
-    )
-    .await?;
-    let (job, held) = begin_held(site, ann, table, true).await?;
-    site.admin(SWITCH).await?.expect(0)?;
-    let waiter = ben.begin(&Write::Overwrite.sql(table, 2)).await?;
-    ben.until(&waiter, |it| {
-        it.waiting_for.as_ref().is_some_and(|it| it.table.is_some())
-    })
-    .await?;
-    drop(held);
-    succeeded(&ann.ended(&job).await?)?;
-    succeeded(&ben.ended(&waiter).await?)?;
-    ann.check(table, &[2], "table-locks changes in a commit", report)
-        .await?;
-    site.admin(&format!("endpoints add {}", old.endpoint()))
-        .await?
-        .expect(0)?;
-    until("the old plug-in to be refused", TIME_LIMIT, || async {
-        Ok(site
-            .admin("doctor")
-            .await?
-            .out
-            .contains("locks tables only in files"))
-    })
-    .await
-}
-
-/// Gives the cluster a server with the new plug-in in place of this one. Returns the old server.
-async fn replace_server(site: &mut Site, server: usize) -> Result<crate::harness::SparkServer> {
-    let new = site.lake.spark().start().await?;
-    site.admin(&format!("endpoints add {}", new.endpoint()))
-        .await?
-        .expect(0)?;
-    let old = std::mem::replace(&mut site.servers[server], new);
-    site.admin(&format!("endpoints drain {}", old.endpoint()))
-        .await?
-        .expect(0)?;
-    let remove = format!("endpoints remove {} --yes", old.endpoint());
-    until("its sessions to move", TIME_LIMIT, || async {
-        Ok(site.admin(&remove).await?.code == 0)
-    })
-    .await?;
-    Ok(old)
 }

@@ -8,8 +8,6 @@ mod pairs;
 mod site;
 mod store;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::ValueEnum;
 
@@ -29,9 +27,6 @@ pub(super) struct Lake {
     /// The formats of the part `pairs`.
     #[arg(long, value_delimiter = ',', value_parser = FORMATS, default_values = FORMATS)]
     pairs_of: Vec<String>,
-    /// Upgrades a cluster instead, from this jar of the plug-in and the build in `LIBRA_TEST_BIN_BEFORE`.
-    #[arg(long, conflicts_with = "only", value_name = "JAR")]
-    upgrade_from: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -50,10 +45,7 @@ enum Part {
 
 impl Scenario for Lake {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let site = &mut Site::start(self.upgrade_from.as_deref()).await?;
-        if self.upgrade_from.is_some() {
-            return Box::pin(locks::upgrade(site, report)).await;
-        }
+        let site = &mut Site::start().await?;
         let (pairs, cancels) = (options.count(4, 100), options.count(6, 100));
         let dice = &mut Dice::new(options.seed, 0);
         for part in Part::value_variants() {

@@ -1,7 +1,6 @@
 //! Three coordinators, two Spark servers and their object store; and the users who work there.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -32,33 +31,23 @@ pub(super) struct Site {
 }
 
 impl Site {
-    /// `plugin` replaces the plug-in of the source tree.
-    pub(super) async fn start(plugin: Option<&Path>) -> Result<Self> {
+    pub(super) async fn start() -> Result<Self> {
         let lake = Lake::start().await?;
-        let server = || match plugin {
-            Some(jar) => lake.spark().with_plugin_jar(jar).start(),
-            None => lake.spark().start(),
-        };
-        let (first, second) = try_join(server(), server()).await?;
-        let mut cluster = Cluster::on(&format!("{},{}", first.endpoint(), second.endpoint()));
-        if plugin.is_some() {
-            // The build before has no other way to give each user a session.
-            cluster = cluster.isolated(1_000);
-        } else {
-            let mut settings = BTreeMap::from_iter(lake.spark_settings());
-            for (key, value) in [
-                ("spark.driver.extraClassPath", lake.jars.as_str()),
-                (
-                    "spark.driver.extraJavaOptions",
-                    "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m",
-                ),
-            ] {
-                settings.insert(key.to_owned(), value.to_owned());
-            }
-            cluster = (lake.metastore.configure_applications(cluster))
-                .set("spark.launch.config", json!(settings))
-                .set("libra.session.default", "per-user");
+        let (first, second) = try_join(lake.spark().start(), lake.spark().start()).await?;
+        let cluster = Cluster::on(&format!("{},{}", first.endpoint(), second.endpoint()));
+        let mut settings = BTreeMap::from_iter(lake.spark_settings());
+        for (key, value) in [
+            ("spark.driver.extraClassPath", lake.jars.as_str()),
+            (
+                "spark.driver.extraJavaOptions",
+                "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m",
+            ),
+        ] {
+            settings.insert(key.to_owned(), value.to_owned());
         }
+        let cluster = (lake.metastore.configure_applications(cluster))
+            .set("spark.launch.config", json!(settings))
+            .set("libra.session.default", "per-user");
         let options = ProcessOptions {
             env: vec![
                 ("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned()),
@@ -80,9 +69,7 @@ impl Site {
 
     /// A new user whose session is on this server.
     pub(super) async fn user_on(&self, server: usize) -> Result<User> {
-        let api = self.cluster.any()?;
-        let is_isolated = api.get("sessions/default").await?.status == 404;
-        User::on(&self.cluster.apis(), &self.servers[server], is_isolated).await
+        User::on(&self.cluster.apis(), &self.servers[server]).await
     }
 
     /// One user on each server.
@@ -105,7 +92,6 @@ pub(super) async fn admin(node: &Libra, line: &str) -> Result<CommandOutput> {
 #[derive(Clone)]
 pub(super) struct User {
     apis: Vec<Api>,
-    session: String,
     name: String,
 }
 
@@ -113,19 +99,16 @@ impl User {
     pub(super) fn of(node: &Libra, name: &str) -> Self {
         Self {
             apis: vec![node.api.clone()],
-            session: "default".to_owned(),
             name: name.to_owned(),
         }
     }
 
     /// A new user of these coordinators whose session is on this server.
-    pub(super) async fn on(apis: &[Api], server: &SparkServer, is_isolated: bool) -> Result<Self> {
+    pub(super) async fn on(apis: &[Api], server: &SparkServer) -> Result<Self> {
         until_some("a session on that server", TIME_LIMIT, || async {
             let name = format!("user{}", Marker::new().number());
-            let session = if is_isolated { &name } else { "default" }.to_owned();
             let user = Self {
                 apis: apis.to_vec(),
-                session,
                 name,
             };
             let port = user
@@ -159,8 +142,8 @@ impl User {
 
     /// Returns the id of the statement.
     pub(super) async fn submit(&self, submit: &Submit) -> Result<String> {
-        let path = format!("sessions/{}/statements?wait=0", self.session);
-        Ok(self.call(Method::POST, &path, Some(submit)).await?.job_id)
+        let path = "sessions/default/statements?wait=0";
+        Ok(self.call(Method::POST, path, Some(submit)).await?.job_id)
     }
 
     pub(super) async fn begin(&self, sql: &str) -> Result<String> {
@@ -168,7 +151,7 @@ impl User {
     }
 
     pub(super) async fn cancel(&self, job: &str) -> Result<Statement> {
-        let path = format!("sessions/{}/statements/{job}/cancel", self.session);
+        let path = format!("sessions/default/statements/{job}/cancel");
         self.call(Method::POST, &path, None).await
     }
 

@@ -167,8 +167,8 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
         .start()
         .await?;
     let apis = std::slice::from_ref(&node.api);
-    let ann = User::on(apis, &one, false).await?;
-    let ben = User::on(apis, &other, false).await?;
+    let ann = User::on(apis, &one).await?;
+    let ben = User::on(apis, &other).await?;
     let proxy = &site.lake.store.proxy;
     for committer in ["magic", "directory"] {
         if committer != "magic" {

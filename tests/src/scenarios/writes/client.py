@@ -1,7 +1,7 @@
-"""One user of `libra-chaos writes`, with three ways to Libra: `client.py USER SESSION REST CONNECT FLIGHT`.
+"""One user of `libra-chaos writes`, with three ways to Libra: `client.py USER POOL SERVER REST CONNECT FLIGHT`.
 
-SESSION is the session for REST. In ISOLATED mode, the other clients share its Spark application. REST, CONNECT and
-FLIGHT have the addresses of all coordinators, separated by commas.
+POOL selects a server group. SERVER is the endpoint on which the user opens all sessions; empty for any server of the
+group. REST, CONNECT and FLIGHT have the addresses of all coordinators, separated by commas.
 
 Each line of standard input is an action with its arguments, such as `["read", "rest", "SELECT 1"]`. The response is a
 line with `rows`, `failed` or `unknown`.
@@ -17,6 +17,7 @@ import urllib.error
 import urllib.request
 import uuid
 import warnings
+from functools import partial
 
 warnings.simplefilter("ignore")
 # The builder of normal PySpark sessions sets this, too.
@@ -26,18 +27,21 @@ from adbc_driver_flightsql import dbapi
 from pyspark.sql.connect.client import ChannelBuilder
 from pyspark.sql.connect.session import SparkSession
 
-USER, SESSION = sys.argv[1:3]
-REST, CONNECT, FLIGHT = (addresses.split(",") for addresses in sys.argv[3:])
+USER, POOL, SERVER = sys.argv[1:4]
+REST, CONNECT, FLIGHT = (addresses.split(",") for addresses in sys.argv[4:])
 # Seconds until a client gives up if no coordinator answers.
 PATIENCE = 60
 # How often a statement that was not run is sent again.
 ATTEMPTS = 5
+# A client closes a session that nothing refers to.
+all_sessions = []
 
 
-def call(path, body=None):
+def call(path, body=None, session=None):
     """Sends a request to one coordinator after the other until one answers. A statement is run only once."""
     headers = {"Content-Type": "application/json", "X-Libra-User": USER}
     if body:
+        headers["X-Libra-Client-Session"] = session
         headers["Idempotency-Key"] = str(uuid.uuid4())
     deadline = time.monotonic() + PATIENCE
     while True:
@@ -62,12 +66,30 @@ def ended(statement):
     return statement
 
 
-def rest(sql):
-    body = json.dumps({"code": sql}).encode()
-    statement = ended(call(f"sessions/{SESSION}/statements?wait=50", body))
+def on_own_server(open_session, run):
+    """Opens sessions until one is on SERVER. The others stay open, because Libra prefers the server with fewer sessions."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        session = open_session()
+        all_sessions.append(session)
+        if not SERVER or SERVER.endswith(":" + run(session, "SET spark.connect.grpc.binding.port")[0][1]):
+            return session
+        assert time.monotonic() < deadline, f"{USER} gets no session on {SERVER}"
+
+
+def run_by_rest(session, sql):
+    body = json.dumps({"code": sql, "pool": POOL}).encode()
+    statement = ended(call("sessions/default/statements?wait=50", body, session))
     if statement["state"] != "succeeded":
         raise RuntimeError(f"{statement['state']}: {statement.get('error')}")
     return statement["result"]["rows"]
+
+
+rest_session = on_own_server(lambda: str(uuid.uuid4()), run_by_rest)
+
+
+def rest(sql):
+    return run_by_rest(rest_session, sql)
 
 
 class Coordinators(ChannelBuilder):
@@ -81,7 +103,11 @@ class Coordinators(ChannelBuilder):
         return self._insecure_channel("ipv4:" + ",".join(CONNECT))
 
 
-spark = SparkSession.builder.channelBuilder(Coordinators(params={"user_id": USER, "x-libra-session": SESSION})).create()
+def open_pyspark():
+    return SparkSession.builder.channelBuilder(Coordinators(params={"user_id": USER, "x-libra-pool": POOL})).create()
+
+
+spark = on_own_server(open_pyspark, lambda session, sql: session.sql(sql).collect())
 
 
 def pyspark(sql):
@@ -90,19 +116,24 @@ def pyspark(sql):
     return [list(row) for row in frame.collect()] if sql.startswith("SELECT") else []
 
 
-# By address. ADBC knows one coordinator at a time.
-connections = {}
+def open_flight(address):
+    headers = {"x-libra-user": USER, "x-libra-pool": POOL}
+    options = {f"adbc.flight.sql.rpc.call_header.{name}": value for name, value in headers.items()}
+    return dbapi.connect(f"grpc+tcp://{address}", autocommit=True, db_kwargs=options)
+
+
+def run_by_flight(connection, sql):
+    with connection.cursor() as cursor:
+        cursor.execute(sql)
+        return [list(row) for row in cursor.fetchall()]
+
+
+# ADBC knows one coordinator at a time.
+connections = {address: on_own_server(partial(open_flight, address), run_by_flight) for address in FLIGHT}
 
 
 def flight(sql):
-    address = FLIGHT[0]
-    if address not in connections:
-        headers = {"x-libra-user": USER, "x-libra-session": SESSION}
-        options = {f"adbc.flight.sql.rpc.call_header.{name}": value for name, value in headers.items()}
-        connections[address] = dbapi.connect(f"grpc+tcp://{address}", autocommit=True, db_kwargs=options)
-    with connections[address].cursor() as cursor:
-        cursor.execute(sql)
-        return [list(row) for row in cursor.fetchall()]
+    return run_by_flight(connections[FLIGHT[0]], sql)
 
 
 PORTS = {"rest": rest, "pyspark": pyspark, "flight": flight}

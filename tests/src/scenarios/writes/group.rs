@@ -5,10 +5,10 @@ use std::cell::RefCell;
 use anyhow::Result;
 use tempfile::TempDir;
 
-use super::places::Place;
+use super::places::Places;
 use super::user::{Port, User};
 use crate::dice::Dice;
-use crate::harness::Marker;
+use crate::harness::{Cluster, Marker};
 use crate::report::Report;
 
 const NAMES: [&str; 3] = ["ana", "ben", "cid"];
@@ -19,7 +19,7 @@ pub(super) type Seat = (usize, Port);
 /// A user for each place, but at least two users. No other group uses their tables.
 pub(super) struct Group<'a> {
     pub(super) users: Vec<User>,
-    pub(super) places: &'a [Place],
+    pub(super) cluster: &'a Cluster,
     /// Prefix of the table names.
     pub(super) tables: String,
     /// For the checkpoints of streaming queries.
@@ -31,18 +31,18 @@ pub(super) struct Group<'a> {
 impl<'a> Group<'a> {
     pub(super) fn open(
         number: usize,
-        places: &'a [Place],
+        places: &'a Places,
         report: &'a RefCell<Report>,
     ) -> Result<Self> {
-        let named = NAMES.iter().zip(places.iter().cycle());
+        let named = NAMES.iter().zip(places.all.iter().cycle());
         let users = named
-            .take(places.len().max(2))
-            .map(|(name, place)| User::open(&format!("{name}-{number}"), place));
+            .take(places.all.len().max(2))
+            .map(|(name, place)| User::open(&format!("{name}-{number}"), &places.cluster, place));
         let users: Vec<User> = users.collect::<Result<_>>()?;
         Ok(Self {
             seats: all_seats(users.len()),
             users,
-            places,
+            cluster: &places.cluster,
             tables: format!("writes_{}", Marker::new()),
             folder: tempfile::tempdir()?,
             report,

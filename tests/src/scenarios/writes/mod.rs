@@ -1,5 +1,4 @@
-//! Users write and read the same tables, through REST, PySpark and Flight SQL, and through several Spark servers and
-//! applications.
+//! Users write and read the same tables, through REST, PySpark and Flight SQL, and through several Spark servers.
 //!
 //! Counts silent errors: reads that miss the last write of another user, lost rows of successful statements, tables
 //! with a part of a statement's rows, and cached views that show one user's rows to another.
@@ -25,15 +24,16 @@ use futures::future::{LocalBoxFuture, try_join_all};
 use super::{Options, Scenario};
 use crate::report::Report;
 use group::Group;
-pub use places::{Place, Places, Setup};
+pub use places::{Places, Setup};
+use user::Port;
 
 /// Users of several Spark servers write and read the same tables: 1,000 writes (short: 12).
 #[derive(Debug, clap::Args)]
 pub(super) struct Writes {
-    /// Two users of one Spark server. The default is two servers and an application.
+    /// Two users of one Spark server. The default is two fixed servers and a launched one.
     #[arg(long)]
     one_server: bool,
-    /// Two Spark servers without an application, as in a short run.
+    /// Two Spark servers without a launched one, as in a short run.
     #[arg(long, conflicts_with = "one_server")]
     two_servers: bool,
     /// Starts the Spark servers without Libra's plug-in: this has to find faults.
@@ -62,7 +62,7 @@ impl Scenario for Writes {
             spark_servers: if self.one_server { 1 } else { 2 },
             // A cluster of three goes on when one of them is killed.
             coordinators: if size.kills > 0 { 3 } else { 1 },
-            has_application: !(self.one_server || self.two_servers || options.short),
+            has_launched_server: !(self.one_server || self.two_servers || options.short),
             has_plugin: !self.without_plug_in,
         };
         *report = run(&Places::start(setup).await?, size).await;
@@ -102,7 +102,7 @@ impl Size {
         measurements: 10,
         groups: 1,
     };
-    /// 15 minutes, for several servers and applications.
+    /// 15 minutes, for several servers.
     pub const FULL: Self = Self {
         writes: 1_000,
         pairs: 500,
@@ -117,7 +117,7 @@ impl Size {
 pub fn run(places: &Places, size: Size) -> LocalBoxFuture<'_, Report> {
     Box::pin(async move {
         let report = RefCell::default();
-        let result = Box::pin(run_groups(&places.all, size, &report)).await;
+        let result = Box::pin(run_groups(places, size, &report)).await;
         let mut report: Report = report.into_inner();
         if let Err(error) = result {
             report.inconclusive(format!("the run has ended early: {error:#}"));
@@ -127,16 +127,20 @@ pub fn run(places: &Places, size: Size) -> LocalBoxFuture<'_, Report> {
     })
 }
 
-async fn run_groups(places: &[Place], size: Size, report: &RefCell<Report>) -> Result<()> {
+async fn run_groups(places: &Places, size: Size, report: &RefCell<Report>) -> Result<()> {
     let groups = (0..size.groups).map(|number| Group::open(number, places, report));
     let mut groups: Vec<Group<'_>> = groups.collect::<Result<_>>()?;
+    // A user answers once its sessions are open. Until then, load would keep them from the user's server.
+    for user in groups.iter_mut().flat_map(|group| &mut group.users) {
+        user.read(Port::Rest, "SELECT 1").await?;
+    }
     let reads = groups.iter_mut().map(async |group| {
         let writes = size.writes / size.groups;
         group.write_and_read(writes).await?;
         group.read_cached_views().await
     });
     try_join_all(reads).await?;
-    // Only the first group kills, so that each cluster keeps its majority.
+    // Only the first group kills, so that the cluster keeps its majority.
     let kills = iter::once(size.kills).chain(iter::repeat(0));
     let pairs = groups.iter_mut().zip(kills);
     let pairs = pairs.map(|(group, kills)| group.write_at_once(size.pairs / size.groups, kills));

@@ -8,7 +8,6 @@ use futures::future::try_join;
 
 use super::group::{Group, Seat};
 use super::order::{Statement, Table, explains, table_of};
-use super::places::Place;
 use super::user::{Answer, Port, User};
 use crate::dice::Dice;
 use crate::harness::{Cluster, sleep_for, until};
@@ -107,7 +106,7 @@ impl Group<'_> {
             let statements = [0, 1].map(|user| pair.statements(number, user));
             let is_kill_due = kills > 0 && turn.is_multiple_of(turns_per_kill);
             let kill = is_kill_due.then(|| turn / turns_per_kill);
-            let kill = kill_coordinator(self.places, kill);
+            let kill = kill_coordinator(self.cluster, kill);
             let (ended, killed) = try_join(self.run(seats, &table, statements), kill).await?;
             let [one, other] = &ended;
 
@@ -228,14 +227,11 @@ impl User {
 
 /// Kills a coordinator while others of its cluster run. Its watchdog starts it again. `number` selects the coordinator;
 /// `None` = no kill. Returns the number of kills.
-async fn kill_coordinator(places: &[Place], number: Option<usize>) -> Result<u32> {
+async fn kill_coordinator(cluster: &Cluster, number: Option<usize>) -> Result<u32> {
     let Some(number) = number else {
         return Ok(0);
     };
-    let clusters = places.iter().map(|place| &place.cluster);
-    let clusters: Vec<&Cluster> = clusters.filter(|it| it.ids().len() > 1).collect();
-    ensure!(!clusters.is_empty(), "each cluster has one coordinator");
-    let cluster = clusters[number % clusters.len()];
+    ensure!(cluster.ids().len() > 1, "the cluster has one coordinator");
     for api in cluster.apis() {
         until("all coordinators to be ready", READY_WITHIN, || async {
             Ok(api.ready().await)
@@ -245,6 +241,6 @@ async fn kill_coordinator(places: &[Place], number: Option<usize>) -> Result<u32
     let delay = Dice::new(u64::try_from(number)?, 0).below(MAX_KILL_DELAY_MS);
     sleep_for(Duration::from_millis(delay)).await;
     let ids = cluster.ids();
-    cluster.crash(ids[number / clusters.len() % ids.len()])?;
+    cluster.crash(ids[number % ids.len()])?;
     Ok(1)
 }

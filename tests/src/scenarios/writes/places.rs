@@ -1,50 +1,48 @@
-//! The places where users read and write: Spark servers, and an application of a session. All have the same tables, and
-//! each is behind coordinators of its own. Clusters that share tables need `table-locks: files`.
+//! The places where users read and write: fixed Spark servers, and one that Libra launches. All belong to one cluster,
+//! and have the same tables.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
+use reqwest::Method;
+use serde_json::json;
 
 use crate::harness::{
     Cluster, ClusterBuilder, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer, State,
     Submit,
 };
-use crate::scene::NOWHERE;
 
-/// The session whose application all users of that place share.
-const APPLICATION: &str = "writers";
-/// Limit of sessions beside the application. Each client has one of its own.
-const MAX_SESSIONS: usize = 20;
-/// An application starts within 25 s on an idle machine with two cores.
+/// The name of the launched server's group, and of the pool that selects it.
+const LAUNCHED: &str = "launched";
+/// A launched server starts within 25 s on an idle machine with two cores.
 const STARTED_WITHIN: Duration = Duration::from_secs(300);
 
 /// What to start.
 #[derive(Debug, Clone, Copy)]
 pub struct Setup {
     pub spark_servers: u64,
-    /// Number of coordinators in front of each Spark server.
     pub coordinators: u64,
-    /// Also starts a Spark application for one session.
-    pub has_application: bool,
-    /// Whether the Spark servers have Libra's plug-in. Applications always have it.
+    /// Also lets Libra launch a server.
+    pub has_launched_server: bool,
+    /// Whether the fixed servers have Libra's plug-in. A launched one always has it.
     pub has_plugin: bool,
 }
 
-/// Coordinators and their Spark.
+/// A Spark server, as a client selects it.
 #[derive(Debug)]
-pub struct Place {
-    pub cluster: Cluster,
-    /// The session of REST clients.
-    pub(super) session: &'static str,
+pub(super) struct Place {
+    pub(super) pool: &'static str,
+    /// The endpoint of a fixed server. Empty if the pool has only one server.
+    pub(super) endpoint: String,
 }
 
 /// All places, and the catalog that they share.
 #[derive(Debug)]
 pub struct Places {
     // Dropped first: coordinators must end before Spark.
-    pub all: Vec<Place>,
-    /// In the order of `all`.
+    pub cluster: Cluster,
+    pub(super) all: Vec<Place>,
     pub servers: Vec<SparkServer>,
     pub metastore: Metastore,
 }
@@ -70,18 +68,22 @@ impl Places {
         let servers = (0..setup.spark_servers)
             .map(|_| configure(server(&metastore, setup.has_plugin)).start());
         let servers = try_join_all(servers).await?;
-        let mut all = Vec::new();
-        for server in &servers {
-            let cluster = Cluster::on(&server.endpoint());
-            all.push(Place {
-                cluster: start_cluster(cluster, setup.coordinators).await?,
-                session: "default",
-            });
+        let endpoints = Vec::from_iter(servers.iter().map(SparkServer::endpoint));
+        let mut builder = Cluster::on(&endpoints.join(","));
+        if setup.has_launched_server {
+            builder = with_launched_server(builder, &metastore, setup.has_plugin);
         }
-        if setup.has_application {
-            all.push(start_application(&metastore, setup.has_plugin).await?);
+        let cluster = start_cluster(builder, setup.coordinators).await?;
+        let fixed = |endpoint| Place {
+            pool: "default",
+            endpoint,
+        };
+        let mut all = Vec::from_iter(endpoints.into_iter().map(fixed));
+        if setup.has_launched_server {
+            all.push(launched_place(&cluster).await?);
         }
         Ok(Self {
+            cluster,
             all,
             servers,
             metastore,
@@ -109,28 +111,41 @@ async fn start_cluster(builder: ClusterBuilder, nodes: u64) -> Result<Cluster> {
     let builder = (1..=nodes).fold(builder, |builder, id| {
         builder.process_options(id, options.clone())
     });
-    let builder = builder.set("libra.table-locks", "files");
     // Patient timings, because Spark and the clients share the processors.
     builder.nodes(nodes).profile(Profile::Patient).start().await
 }
 
-async fn start_application(metastore: &Metastore, all_writers_use_plugin: bool) -> Result<Place> {
+fn with_launched_server(
+    builder: ClusterBuilder,
+    metastore: &Metastore,
+    all_writers_use_plugin: bool,
+) -> ClusterBuilder {
     let config = format!(
         r#"{{"spark.driver.memory": "1g", "spark.libra.allWritersUsePlugin": "{all_writers_use_plugin}"}}"#
     );
-    let builder = metastore
-        .configure_applications(Cluster::on(NOWHERE).isolated(MAX_SESSIONS))
-        .set("spark.launch.config", config);
-    let place = Place {
-        cluster: start_cluster(builder, 1).await?,
-        session: APPLICATION,
-    };
-    let first = Submit::sql("SELECT 1");
-    let first = place
-        .cluster
-        .any()?
-        .run(APPLICATION, &first, STARTED_WITHIN);
-    let first = first.await?;
+    metastore
+        .configure_applications(builder)
+        .set("spark.launch.config", config)
+}
+
+/// Creates a group of one server and its pool, and waits until that server runs statements.
+async fn launched_place(cluster: &Cluster) -> Result<Place> {
+    let api = cluster.any()?;
+    for (collection, body) in [
+        ("server-groups", json!({"min": 1, "max": 1})),
+        (
+            "pools",
+            json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": LAUNCHED}),
+        ),
+    ] {
+        let request = api.request(Method::PUT, &format!("{collection}/{LAUNCHED}"));
+        request.json(&body).send().await?.error_for_status()?;
+    }
+    let first = Submit::sql("SELECT 1").pool(LAUNCHED);
+    let first = api.run("default", &first, STARTED_WITHIN).await?;
     ensure!(first.state == State::Succeeded, "{:?}", first.error);
-    Ok(place)
+    Ok(Place {
+        pool: LAUNCHED,
+        endpoint: String::new(),
+    })
 }

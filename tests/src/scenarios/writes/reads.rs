@@ -253,7 +253,6 @@ impl User {
                 self.write_all(Port::Rest, &[cache]).await?;
             }
             if source == Source::TemporaryView {
-                // All REST clients of a place share a session.
                 let create =
                     format!("CREATE OR REPLACE TEMPORARY VIEW {view} AS SELECT * FROM {table}");
                 for port in Port::ALL {

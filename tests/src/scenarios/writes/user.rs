@@ -13,7 +13,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::places::Place;
-use crate::harness::{Libra, pyspark};
+use crate::harness::{Cluster, Libra, pyspark};
 
 const SCRIPT: &str = include_str!("client.py");
 /// Time limit of a statement, including the time in which clients load their packages.
@@ -62,11 +62,11 @@ pub(super) struct User {
 }
 
 impl User {
-    pub(super) fn open(name: &str, place: &Place) -> Result<Self> {
+    pub(super) fn open(name: &str, cluster: &Cluster, place: &Place) -> Result<Self> {
         let mut script = NamedTempFile::with_suffix(".py")?;
         script.write_all(SCRIPT.as_bytes())?;
-        let ids = place.cluster.ids().into_iter();
-        let nodes = ids.map(|id| place.cluster.node(id));
+        let ids = cluster.ids().into_iter();
+        let nodes = ids.map(|id| cluster.node(id));
         let nodes: Vec<&Libra> = nodes.collect::<Result<_>>()?;
         let addresses = |address: fn(&Libra) -> String| {
             let all: Vec<String> = nodes.iter().map(|node| address(node)).collect();
@@ -74,7 +74,7 @@ impl User {
         };
         let mut process = Command::from(pyspark()?)
             .arg(script.path())
-            .args([name, place.session])
+            .args([name, place.pool, &place.endpoint])
             .arg(addresses(|node| node.api.base().to_owned()))
             .arg(addresses(|node| format!("127.0.0.1:{}", node.connect())))
             .arg(addresses(|node| format!("127.0.0.1:{}", node.flight())))

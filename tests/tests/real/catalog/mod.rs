@@ -7,9 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{
-    Api, Libra, Marker, SparkBuilder, SparkServer, State, Submit, run_users, until,
-};
+use libra_tests::harness::{Api, Marker, SparkBuilder, State, Submit, run_users, until};
 use libra_tests::scenarios::writes::{Places, Setup, Size, run};
 use tempfile::TempDir;
 
@@ -20,7 +18,7 @@ const USUAL_CASES: &str = "as_in_plain_spark,with_the_plug_in";
 const TWO_SERVERS: Setup = Setup {
     spark_servers: 2,
     coordinators: 1,
-    has_application: false,
+    has_launched_server: false,
     has_plugin: true,
 };
 
@@ -28,15 +26,8 @@ const TWO_SERVERS: Setup = Setup {
 async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
     let classes = compile_file_system()?;
     let mut places = Places::start_with(TWO_SERVERS, |it| on_file_system(it, &classes)).await?;
-    let waiting = run_cases(&places, "mostly_waiting,with_lock_files");
-    let (report, waited) = tokio::join!(run(&places, Size::SHORT), waiting);
-    report.passed().and(waited)?;
-    // Now one cluster has both servers, and so needs no lock files.
-    let both = Vec::from_iter(places.servers.iter().map(SparkServer::endpoint));
-    let node = Libra::on(&both.join(",")).start().await?;
-    let connect = format!("127.0.0.1:{}", node.connect());
-    run_users("real/catalog/tables.py", &node, &[&connect, USUAL_CASES]).await?;
-    drop(node);
+    run(&places, Size::SHORT).await.passed()?;
+    run_cases(&places, &format!("{USUAL_CASES},mostly_waiting")).await?;
     tables_work_again_when_the_metastore_is_back(&mut places).await?;
     a_table_is_created_after_spark_died_while_creating_it(&mut places).await
 }
@@ -88,42 +79,46 @@ pub(crate) fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBui
 
 /// Runs a group of the cases in `tables.py`.
 async fn run_cases(places: &Places, group: &str) -> Result<()> {
-    let last = places.all.last().context("no Spark server")?;
-    let other = format!("127.0.0.1:{}", last.cluster.node(1)?.connect());
-    let first = places.all[0].cluster.node(1)?;
-    run_users("real/catalog/tables.py", first, &[&other, group]).await
+    run_users("real/catalog/tables.py", places.cluster.node(1)?, &[group]).await
 }
 
+/// The session continues on the other server, which repeats the statement.
 async fn a_table_is_created_after_spark_died_while_creating_it(places: &mut Places) -> Result<()> {
-    let [one, other] = [0, 1].map(|place: usize| places.all[place].cluster.any().cloned());
-    let (one, other) = (one?, other?);
+    let api = places.cluster.any()?;
+    let port = Submit::sql("SET spark.connect.grpc.binding.port");
+    let rows = api.run("default", &port, TIME_LIMIT).await?.rows();
+    let port = rows[0][1].as_str().context("no port")?;
+    let spark = places
+        .servers
+        .iter_mut()
+        .find(|it| it.endpoint().ends_with(port));
+    let spark = spark.context("no server has the session")?;
     let create = |query: &str| format!("CREATE TABLE repeated USING parquet AS {query}");
     let marker = Marker::new();
     let first = Submit::sql(create(&marker.sleeping(600_000)));
-    one.submit("default", &first).await?;
-    let spark = &mut places.servers[0];
+    let first = api.submit("default", &first).await?.job_id;
     spark.rest()?.until_running(marker, TIME_LIMIT).await?;
     spark.kill()?;
+    api.ended(&first, TIME_LIMIT).await?;
 
-    run_sql(&other, &create("SELECT 7 AS id")).await?;
+    run_sql(api, &create("SELECT 7 AS id")).await?;
 
     let check = "SELECT assert_true(collect_list(id) = array(7)) FROM repeated";
-    run_sql(&other, check).await
+    run_sql(api, check).await
 }
 
 async fn tables_work_again_when_the_metastore_is_back(places: &mut Places) -> Result<()> {
-    let [one, other] = [0, 1].map(|place: usize| places.all[place].cluster.any().cloned());
-    let (one, other) = (one?, other?);
-    run_sql(&one, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
-    run_sql(&one, "CREATE SCHEMA dropped").await?;
-    run_sql(&other, "DROP SCHEMA dropped").await?;
+    let api = places.cluster.any()?;
+    run_sql(api, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
+    run_sql(api, "CREATE SCHEMA dropped").await?;
+    run_sql(api, "DROP SCHEMA dropped").await?;
     places.metastore.kill()?;
-    let lost = ended(&other, "SELECT * FROM kept").await?;
+    let lost = ended(api, "SELECT * FROM kept").await?;
     assert_eq!(lost.0, State::Failed, "{lost:?}");
-    run_sql(&other, "SELECT 1").await?;
+    run_sql(api, "SELECT 1").await?;
     places.metastore.restart().await?;
     until("the table to work again", RECOVERY_LIMIT, || async {
-        let (state, _) = ended(&other, "SELECT * FROM kept").await?;
+        let (state, _) = ended(api, "SELECT * FROM kept").await?;
         Ok(state == State::Succeeded)
     })
     .await

@@ -1,13 +1,17 @@
-"""Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT OTHER_CONNECT GROUP`.
+"""Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT GROUP`.
 
-Ana works on the first server, Ben on the other one. GROUP has names of groups or cases, with commas. All
+Ana works on one server, Ben on the other one. GROUP has names of groups or cases, with commas. All
 these run, and each failure is printed. The servers need the classes of `SlowFileSystem.java`.
 """
 
 import contextlib
 import functools
+import json
 import logging
+import os
 import shutil
+import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -17,20 +21,21 @@ import warnings
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlparse
+from urllib.request import urlopen
 
 import pyarrow
 import pyarrow.parquet
 from pyspark.errors import PySparkException
 from pyspark.sql.connect.session import SparkSession
 
-CONNECT, OTHER_CONNECT, GROUP = sys.argv[2], sys.argv[4], sys.argv[5]
+REST, CONNECT, GROUP = sys.argv[1], sys.argv[2], sys.argv[4]
 PROTOCOL = "spark.sql.sources.commitProtocolClass"
 SPARKS_PROTOCOL = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol"
 FAILING = "SELECT bigint(raise_error('no')) AS id FROM range(1)"
 # PySpark prints the server's stack trace of each error.
 logging.disable()
 
-CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": [], "with_lock_files": []}
+CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": []}
 
 
 def case(group):
@@ -45,7 +50,7 @@ def open_session(user, fits):
     """Opens sessions until one fits. Libra gives each to the server with the least load."""
     with contextlib.ExitStack() as unwanted:
         for _ in range(200):
-            session = SparkSession.builder.remote(f"sc://{OTHER_CONNECT}/;user_id={user}").create()
+            session = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id={user}").create()
             if fits(session):
                 return session
             unwanted.callback(session.stop)
@@ -435,20 +440,36 @@ def two_writers_of_a_new_table_both_append_or_both_replace(it):
         assert ids(it.ana, it.table) in allowed, f"mode {mode}: {ids(it.ana, it.table)}"
 
 
-@case("with_lock_files")
+def waits_for_lock(sql):
+    running = json.load(urlopen(f"{REST}/api/v1/statements?state=running"))["statements"]
+    details = (json.load(urlopen(f"{REST}/api/v1/statements/{it['jobId']}")) for it in running if it["code"] == sql)
+    return any(it.get("waitingFor", {}).get("jobIds") for it in details)
+
+
+@case("with_the_plug_in")
 def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
-    tickets = location(ana, table).parent / f"_libra/turns/spark_catalog.default.{table}"
-    # A ticket of a third server lines both statements up.
-    ticket = tickets / f"turn-{1:019}-x-_other"
-    ticket.touch()
-    with ThreadPoolExecutor(2) as threads:
-        drop = threads.submit(ana.sql, f"DROP TABLE {table}")
-        until("Ana waits", lambda: list(tickets.glob(f"turn-{2:019}*")) or drop.done())
-        overwrite = threads.submit(ben.sql, f"INSERT OVERWRITE {table} VALUES (2)")
-        until("Ben waits", lambda: list(tickets.glob(f"turn-{3:019}*")) or overwrite.done())
-        ticket.unlink()
+    folder = location(ana, table)
+    endless = "SELECT id FROM range(0, 1, 1, 1) WHERE reflect('java.lang.Thread', 'sleep', 600000L) != ''"
+
+    def hold_lock():
+        ben.addTag("holder")
+        ben.sql(f"INSERT OVERWRITE {table} {endless}")
+
+    def line_up(spark, sql):
+        statement = threads.submit(spark.sql, sql)
+        until(f"`{sql}` waits", lambda: waits_for_lock(sql))
+        return statement
+
+    with ThreadPoolExecutor(3) as threads:
+        threads.submit(hold_lock)
+        try:
+            until("the first OVERWRITE runs", (folder / "_temporary").exists)
+            drop = line_up(ana, f"DROP TABLE {table}")
+            overwrite = line_up(ben, f"INSERT OVERWRITE {table} VALUES (2)")
+        finally:
+            ben.interruptTag("holder")
         drop.result()
         fails(overwrite.result, "nothing was written: another statement has dropped")
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 3L AS id")
@@ -622,19 +643,23 @@ def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
     equal(at_once(*(ben_waits(*writer) for writer in slow_writers(it))), [None] * 3, "the errors")
 
 
-@case("with_lock_files")
+@case("mostly_waiting")
 def a_commit_stops_when_it_has_lost_its_lock(it):
-    for folder, overwrite in slow_writers(it):
-        # For the table it is the lock of the statement, otherwise that of the commit.
-        is_table = folder.name == it.table
-        tickets = folder.parent / f"_libra/turns/spark_catalog.default.{it.table}" if is_table else folder / "_temporary"
-        with ThreadPoolExecutor(1) as thread:
-            write = thread.submit(overwrite, it.ana, range(30))
-            until("the commit begins", lambda: published(folder) or write.done())
-            next(tickets.glob("turn-*")).unlink()
-            before = published(folder)
+    """Ana's server is suspended in three commits, and an operator releases its locks."""
+    process = int(it.ana.sql("SELECT reflect('java.lang.ProcessHandle', 'current')").first()[0])
+    server = f"sc://127.0.0.1:{server_of(it.ana)}"
+    release = [os.environ["LIBRA_TEST_BIN"], "admin", "locks", "release", server, "--yes"]
+    with ThreadPoolExecutor(3) as threads:
+        writes = {folder: threads.submit(overwrite, it.ana, range(60)) for folder, overwrite in slow_writers(it)}
+        until("all commits begin", lambda: all(map(published, writes)))
+        os.kill(process, signal.SIGSTOP)
+        try:
+            until("the locks are released", lambda: subprocess.run(release, capture_output=True).returncode == 0)
+        finally:
+            os.kill(process, signal.SIGCONT)
+        for folder, write in writes.items():
             fails(write.result, "has lost its lock")
-        assert published(folder) <= before + 1, f"{overwrite.__name__} has gone on"
+            assert published(folder) < 60, f"the commit to {folder} has gone on"
 
 
 def run(function):
@@ -655,7 +680,6 @@ def chosen(group):
     return [function for function in CASES[group] if {group, function.__name__} & {*GROUP.split(",")}]
 
 
-with ThreadPoolExecutor() as background:
-    waiting = background.map(run, chosen("mostly_waiting") + chosen("with_lock_files"))
-    passed = [run(function) for function in chosen("as_in_plain_spark") + chosen("with_the_plug_in")] + list(waiting)
+# One by one, because the load of one case would keep the sessions of the next from a server.
+passed = [run(function) for group in CASES for function in chosen(group)]
 sys.exit(0 if passed and all(passed) else 1)

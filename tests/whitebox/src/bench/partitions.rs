@@ -10,7 +10,7 @@ use anyhow::Result;
 use super::report::{Goal, Report};
 use super::sides::Direct;
 use libra_tests::figures::median;
-use libra_tests::harness::{Metastore, SparkServer};
+use libra_tests::harness::{Libra, Metastore, SparkServer};
 
 const KEPT_LISTS: &str = "spark.sql.filesourceTableRelationCacheSize";
 const TIME: &str = "query";
@@ -38,6 +38,8 @@ pub async fn run(options: &Options) -> Result<Report> {
     let spark = || metastore.spark(SparkServer::builder());
     let plain = spark().without_plugin().start().await?;
     let with_plugin = spark().start().await?;
+    // The plug-in gets the versions of tables from a coordinator.
+    let _coordinator = Libra::on(&with_plugin.endpoint()).start().await?;
     let no_lists = spark().without_plugin().conf(KEPT_LISTS, "0");
     let no_lists = no_lists.start().await?;
     let mut sides = Vec::new();

@@ -20,7 +20,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.pipelines.PipelineRuns;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
@@ -69,8 +69,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       Metadata.Key.of(Protocol.POOL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> USER =
       Metadata.Key.of(Protocol.USER_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final Metadata.Key<String> LOCKS =
-      Metadata.Key.of(Protocol.LOCK_STORAGE_HEADER, Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> REGISTRY_ID =
+      Metadata.Key.of(Protocol.REGISTRY_ID_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> CANCEL_JOBS =
       Metadata.Key.of(Protocol.CANCEL_JOBS_ONLY_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
@@ -226,7 +226,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       private RequestContext createContext() {
         Map<String, String> properties = emptyProperties();
         properties.put(POOL, pool);
-        properties.put(LockStorage.LOCAL_PROPERTY_KEY, lockPlace(headers));
+        properties.put(LockRegistries.ID_PROPERTY, headers.get(REGISTRY_ID));
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
         if (execution != null) {
           properties.put(GROUP, execution.getOperationId());
@@ -240,7 +240,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
         properties.put(GROUP, stream.jobGroup());
         for (String key :
-            List.of(POOL, DriverContext.OPERATION_ID_PROPERTY, LockStorage.LOCAL_PROPERTY_KEY)) {
+            List.of(POOL, DriverContext.OPERATION_ID_PROPERTY, LockRegistries.ID_PROPERTY)) {
           properties.put(key, stream.context().property(key));
         }
         return new RequestContext(caller, stream.context().user(), properties);
@@ -268,22 +268,11 @@ final class ConnectInterceptor implements ServerInterceptor {
     return !isFromLibra || !CancellableWrite.isAnyRunningInSession(request.getSessionId());
   }
 
-  /**
-   * Returns the name of the request's {@link LockStorage}. Null means that only file locks are
-   * used.
-   */
-  private static String lockPlace(Metadata headers) {
-    boolean sharesTables = TableSettings.usesRemoteMetastore() || TableSettings.cachesFileLists();
-    return sharesTables && !headers.containsKey(LOCKS)
-        ? LockStorage.FILES_AND_LAST_REGISTRY
-        : headers.get(LOCKS);
-  }
-
   /** Returns a map that clears all local properties of a request: each value is null. */
   private static Map<String, String> emptyProperties() {
     Map<String, String> properties = new HashMap<>();
     DriverContext.OPERATION_PROPERTIES.forEach(key -> properties.put(key, null));
-    properties.put(LockStorage.LOCAL_PROPERTY_KEY, null);
+    properties.put(LockRegistries.ID_PROPERTY, null);
     return properties;
   }
 

@@ -25,7 +25,7 @@ import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtoc
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.Folders;
@@ -209,15 +209,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    // Skip the file lock if the committer is unrecognized or a cloud committer. Such a committer
-    // may delete _temporary, where the lock files are stored.
-    Supplier<Path> lockFolder =
-        folder == null || TableSettings.usesCloudCommitters()
-            ? null
-            : () -> new Path(table, JobFolder.TEMPORARY_FOLDER);
     String name = orThrow(() -> Folders.nameInRegistry(files(job).makeQualified(new Path(table))));
     try {
-      lock = ClusterLock.take(name, isExclusive, lockFolder, conf);
+      lock = ClusterLock.take(name, isExclusive);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     }
@@ -379,8 +373,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Throws if this commit or its statement has lost a lock. That can happen even during a commit: a
-   * file lock can time out, and an administrator can release a lock in Libra's lock registry.
+   * Throws if this commit or its statement has lost a lock. That can happen even during a commit: an administrator can release a lock in Libra's lock registry.
    */
   private void beforeStep() {
     try {
@@ -445,9 +438,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
       if (!replacesPartitions && !hasCloudCommitter) {
         folder.deleteOwnAndAbandonedFolders();
-      } else if (LockStorage.current().hasFiles() || Folders.hasAtomicRename(files(job))) {
-        // A dynamic partition overwrite keeps only lock files and replaced files in the table's
-        // _temporary folder. The job needs neither any more, so remove the folder if it is empty.
+      } else if (Folders.hasAtomicRename(files(job))) {
+        // A dynamic partition overwrite keeps only replaced files in the table's
+        // _temporary folder. The job no longer needs them, so remove the folder if it is empty.
         Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));
       }
     } catch (IOException error) {

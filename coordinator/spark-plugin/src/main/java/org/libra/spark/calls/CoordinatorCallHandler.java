@@ -10,7 +10,7 @@ import org.libra.spark.administration.GrantRequest;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
@@ -151,7 +151,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.LOCK_EXCHANGE_KEY -> {
         LockMessages.RegistryResponse answer =
             Json.read(value, LockMessages.RegistryResponse.class);
-        yield Json.write(LockStorage.registryWithId(answer.registryId()).awaitNextReport(answer));
+        yield Json.write(LockRegistries.OF_PROCESS.withId(answer.registryId()).awaitNextReport(answer));
       }
       case Protocol.GRANT_ANSWER_KEY -> {
         GrantRequest.deliverAnswer(Json.read(value, GrantMessages.Answer.class));

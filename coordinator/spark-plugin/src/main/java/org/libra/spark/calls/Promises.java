@@ -1,5 +1,6 @@
 package org.libra.spark.calls;
 
+import org.libra.spark.locks.LockRegistries;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -49,6 +50,7 @@ final class Promises {
     Promises promises = new Promises();
     promises.checkCommitters(context.conf());
     promises.checkTableFormats(context.conf(), DeltaLogStore.notInstalledReason());
+    promises.checkDirectWrites();
     promises.checkReads(context.conf());
     List<PromiseReport> all = new ArrayList<>();
     for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, FRESH, WHOLE)) {
@@ -213,6 +215,17 @@ final class Promises {
   private static boolean isCatalog(SparkConf conf, String key, String type, String className) {
     return conf.get(key + ".type", "").equalsIgnoreCase(type)
         || conf.get(key + ".catalog-impl", "").equals(className);
+  }
+
+  private void checkDirectWrites() {
+    if (LockRegistries.OF_PROCESS.hasUnregisteredWrites()) {
+      add(
+          "limited",
+          "a client has written directly through Spark's port. Other servers and batches do not see"
+              + " the locks of such writes",
+          "send all writes through Libra (deploy/docs/locks.md)",
+          WRITERS);
+    }
   }
 
   private void checkReads(SparkConf conf) {

@@ -41,7 +41,7 @@ public final class DeltaCommits {
     try {
       String name = Folders.nameInRegistry(file.getParent()) + file.getName();
       if (!SAFE_FILES.matcher(name).matches()) {
-        ClusterLock lock = ClusterLock.take(name, true, null, null);
+        ClusterLock lock = ClusterLock.take(name, true);
         release = lock::close;
         lock.beginPublishing();
       }

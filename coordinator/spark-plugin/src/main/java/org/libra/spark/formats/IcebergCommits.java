@@ -75,7 +75,7 @@ public final class IcebergCommits extends SparkStrategy {
             switch (method.getName()) {
               case "toBatch" -> withLock(original.run(), name);
               case "commit" -> {
-                try (ClusterLock lock = ClusterLock.take(name, true, null, null)) {
+                try (ClusterLock lock = ClusterLock.take(name, true)) {
                   Runnable undo = CancellableWrite.beginCommit();
                   try {
                     yield original.run();

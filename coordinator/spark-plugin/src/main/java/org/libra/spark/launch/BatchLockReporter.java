@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.List;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.slf4j.Logger;
@@ -19,7 +19,7 @@ public final class BatchLockReporter {
 
   /**
    * The environment variable that says how to report locks. It has four fields, separated by
-   * spaces: the lock storage, a URL path, a secret and the coordinators' addresses.
+   * spaces: the registry's id, a URL path, a secret and the coordinators' addresses.
    */
   private static final String VARIABLE = "SPARK_LIBRA_LOCKS";
 
@@ -30,8 +30,7 @@ public final class BatchLockReporter {
   private BatchLockReporter() {}
 
   /**
-   * Starts the thread that reports the locks. Does nothing if the thread is already running, or if
-   * the cluster has no lock registry yet.
+   * Starts the thread that reports the locks. Does nothing if the thread is already running, or if no coordinator has started this program.
    */
   public static synchronized void ensureStarted() {
     if (isStarted || System.getenv(VARIABLE) == null) {
@@ -44,15 +43,15 @@ public final class BatchLockReporter {
     } catch (GeneralSecurityException | IOException error) {
       throw new IllegalStateException("cannot read the certificates of Libra", error);
     }
-    LockStorage.setForProcess(words[0]);
-    Thread thread = new Thread(() -> send(coordinators, words[1]), "libra-locks");
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.withId(words[0]);
+LockRegistries.OF_PROCESS.requireForAllStatements();
+    Thread thread = new Thread(() -> send(registry, coordinators, words[1]), "libra-locks");
     thread.setDaemon(true);
     thread.start();
     isStarted = true;
   }
 
-  private static void send(CoordinatorClient coordinators, String path) {
-    LockRegistryClient registry = LockStorage.current().registry();
+  private static void send(LockRegistryClient registry, CoordinatorClient coordinators, String path) {
     RegistryResponse answer = null;
     boolean isCutOff = false;
     while (true) {

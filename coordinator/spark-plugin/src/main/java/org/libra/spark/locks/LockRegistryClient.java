@@ -88,8 +88,8 @@ public final class LockRegistryClient {
     return locks.isEmpty() && sequence == answeredSequence;
   }
 
-  synchronized long nanosSinceLastCall() {
-    return System.nanoTime() - calledAt;
+  synchronized long lastPollNanos() {
+    return calledAt;
   }
 
   private void accept(RegistryResponse answer) {

@@ -105,10 +105,9 @@ public final class Protocol {
   public static final String CANCELLED_WRITE_STATUS_KEY_PREFIX = "libra.stopped-write/";
 
   /**
-   * The gRPC header that says where a statement's table locks are stored: {@code registry:ID} or
-   * {@code files:ID}.
+   * The gRPC header with the id of the registry that has a statement's table locks.
    */
-  public static final String LOCK_STORAGE_HEADER = "libra-locks";
+  public static final String REGISTRY_ID_HEADER = "libra-registry";
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the

@@ -23,7 +23,7 @@ import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.ReuseMessages.Report;
 import org.libra.spark.protocol.ReuseMessages.Request;
@@ -91,7 +91,7 @@ final class KeyedQuery {
       return parsed;
     }
     session = parsedIn;
-    registry = LockStorage.current().registry();
+    registry = LockRegistries.OF_PROCESS.current();
     if (!Boolean.parseBoolean(session.conf().get(SWITCH_KEY, "true").strip())) {
       return refuse(SWITCH_KEY + " is not true", parsed);
     }

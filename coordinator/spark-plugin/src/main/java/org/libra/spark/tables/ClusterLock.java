@@ -7,12 +7,11 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.LockWaits;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.usage.OperationTracker;
 
 /**
- * A lock shared by all Spark servers and batches. It is taken in this process first, then in
- * Libra's registry, and then as a file lock if the {@link LockStorage} uses files.
+ * A lock shared by all Spark servers and batches. It is taken in this process first, and then in Libra's registry.
  *
  * <p>A process that stops responding loses the lock in the registry, unless it has called {@link
  * #beginPublishing}.
@@ -26,25 +25,14 @@ public final class ClusterLock implements AutoCloseable {
    */
   private static final int MAX_NAME_BYTES = 8 << 10;
 
-  private final LockStorage storage;
   private InProcessLocks.Handle inProcess;
-  private FileSystemLock inFiles;
   private LockRegistryClient.Lock inRegistry;
 
-  private ClusterLock(LockStorage storage) {
-    this.storage = storage;
-  }
+  private ClusterLock() {}
 
-  /**
-   * Waits for a lock, or until the statement is cancelled. The same thread must close the lock.
-   *
-   * @param lockFolder supplies the folder for the lock files, which older plug-ins rely on; null to
-   *     take no file lock
-   */
-  public static ClusterLock take(
-      String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
-      throws IOException {
-    return take(name, isExclusive, lockFolder, conf, LockStorage.current());
+  /** Waits for a lock, or until the statement is cancelled. The same thread must close the lock. */
+  public static ClusterLock take(String name, boolean isExclusive) throws IOException {
+    return take(name, isExclusive, LockRegistries.OF_PROCESS.forWrite());
   }
 
   /**
@@ -52,23 +40,21 @@ public final class ClusterLock implements AutoCloseable {
    * catalog.
    */
   static ClusterLock takeInProcess(String name, boolean isExclusive) throws IOException {
-    return take(name, isExclusive, null, null, new LockStorage(null, false));
+    return take(name, isExclusive, null);
   }
 
   private static ClusterLock take(
       String name,
       boolean isExclusive,
-      Supplier<Path> lockFolder,
-      Configuration conf,
-      LockStorage storage)
+      LockRegistryClient registry)
       throws IOException {
-    if (storage.registry() != null
+    if (registry != null
         && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
       throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
     }
-    ClusterLock lock = new ClusterLock(storage);
+    ClusterLock lock = new ClusterLock();
     try {
-      LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, lockFolder, conf));
+      LockWaits.awaitCancellably(() -> lock.acquire(name, isExclusive, registry));
       return lock;
     } catch (Throwable error) {
       lock.close();
@@ -78,23 +64,17 @@ public final class ClusterLock implements AutoCloseable {
 
   @SuppressWarnings("try")
   private void acquire(
-      String name, boolean isExclusive, Supplier<Path> lockFolder, Configuration conf)
+      String name, boolean isExclusive, LockRegistryClient registry)
       throws IOException, InterruptedException {
     InProcessLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
     handle.take();
     inProcess = handle;
-    if (storage.registry() != null) {
-      inRegistry = storage.registry().requestLock(name, isExclusive);
+    if (registry != null) {
+      inRegistry = registry.requestLock(name, isExclusive);
       try (OperationTracker.LockWaitScope wait =
           OperationTracker.beginLockWait(name, inRegistry::waitsFor)) {
         inRegistry.awaitAcquired();
       }
-    }
-    // Take the file lock last, so that contenders wait in the registry. A contender that waits for
-    // the file lock would steal it from a stalled owner, even in the middle of a commit.
-    if (storage.hasFiles() && lockFolder != null) {
-      Path folder = lockFolder.get();
-      inFiles = FileSystemLock.take(name, folder.getFileSystem(conf), folder, isExclusive);
     }
   }
 
@@ -113,9 +93,6 @@ public final class ClusterLock implements AutoCloseable {
 
   /** Throws if the lock is known to be lost. */
   public void checkStillHeld() throws IOException {
-    if (inFiles != null) {
-      inFiles.checkStillHeld();
-    }
     if (inRegistry != null) {
       inRegistry.checkStillHeld();
     }
@@ -128,9 +105,6 @@ public final class ClusterLock implements AutoCloseable {
     }
     if (inProcess != null) {
       inProcess.release();
-    }
-    if (inFiles != null) {
-      inFiles.release();
     }
   }
 }

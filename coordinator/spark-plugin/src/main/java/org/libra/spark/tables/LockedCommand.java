@@ -54,9 +54,6 @@ import scala.Option;
 public final class LockedCommand implements ExternalCommandRunner {
   private static final Logger LOG = LoggerFactory.getLogger(LockedCommand.class);
 
-  /** The maximum length of a lock's folder name. File systems allow 255 bytes. */
-  private static final int MAX_NAME_LENGTH = 200;
-
   /**
    * The local property through which Spark's commit thread finds the running command. Its value is
    * a key of {@link #RUNNING}, and the commit thread inherits it.
@@ -240,7 +237,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     try {
       Configuration conf = session.sessionState().newHadoopConf();
       for (String table : needed.keySet()) {
-        ClusterLock lock = take(table, needed.get(table), conf);
+        ClusterLock lock = take(table, needed.get(table));
         runAfterStatement(lock::close);
         held.add(lock);
       }
@@ -267,18 +264,13 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   private void run(Configuration conf) throws IOException {
-    Map<TableIdentifier, Path> folders = folders();
-    Set<Path> changed = new HashSet<>(folders.values());
+    Set<Path> changed = folders();
     for (Path folder : changedFolders) {
       changed.add(folder.getFileSystem(conf).makeQualified(folder));
     }
     removeFilesOfDeadWriters(conf);
     if (publishesAtOnce) {
       beginPublishing();
-    }
-    if (TableVersions.hasVersionFiles()) {
-      runAfterStatement(
-          () -> folders.forEach((table, folder) -> keepVersionIfManaged(table, folder, conf)));
     }
     Runnable undo = VisibleChanges.undoOfNextCommit();
     try {
@@ -320,38 +312,17 @@ public final class LockedCommand implements ExternalCommandRunner {
    * Returns the folder of each changed table. A table that does not exist yet gets its default
    * location in the warehouse.
    */
-  private Map<TableIdentifier, Path> folders() {
-    Map<TableIdentifier, Path> folders = new HashMap<>();
+  private Set<Path> folders() {
+    Set<Path> folders = new HashSet<>();
     for (TableIdentifier name : changedTables) {
       CatalogTable table = table(name, session);
       if (table != null) {
-        table.storage().locationUri().foreach(folder -> folders.put(name, new Path(folder)));
+        table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));
       } else if (name.database().forall(catalog()::databaseExists)) {
-        folders.put(name, new Path(catalog().defaultTablePath(name)));
+        folders.add(new Path(catalog().defaultTablePath(name)));
       }
     }
     return folders;
-  }
-
-  /**
-   * Creates the version marker file of a managed table, or deletes it if the table was dropped. The
-   * marker lies next to the table's folder. External tables get none, because the plug-in must not
-   * write outside their folders.
-   */
-  private void keepVersionIfManaged(TableIdentifier name, Path folder, Configuration conf) {
-    try {
-      CatalogTable table = table(name, session);
-      if (table == null) {
-        TableVersionFiles.remove(folder, conf);
-      } else if (table.tableType() == CatalogTableType.MANAGED()
-          && folder.equals(new Path(catalog().defaultTablePath(name)))) {
-        TableVersionFiles.createIfMissing(folder, conf);
-      }
-    } catch (Exception error) {
-      // Only log the error. Without a version marker, reads are slower but still correct: each
-      // statement lists the table's files again.
-      LOG.warn("cannot create or remove the version of {}", folder, error);
-    }
   }
 
   /** Returns the catalog's record of a table; null if there is none. */
@@ -368,7 +339,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     return session.sessionState().catalog();
   }
 
-  private ClusterLock take(String table, boolean isExclusive, Configuration conf)
+  private ClusterLock take(String table, boolean isExclusive)
       throws IOException {
     if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
       return ClusterLock.takeInProcess(table, isExclusive);
@@ -376,23 +347,6 @@ public final class LockedCommand implements ExternalCommandRunner {
     // The registry treats a lock name that ends with a slash as a folder. A partition value can end
     // with a slash too, so append a dot in that case.
     String name = table.endsWith("/") ? table + "." : table;
-    return ClusterLock.take(
-        name,
-        isExclusive,
-        TableSettings.usesRemoteMetastore() ? () -> lockFolder(table) : null,
-        conf);
-  }
-
-  /**
-   * Returns the folder that stores a lock's files. It is inside the default schema's folder,
-   * because all servers know that location.
-   */
-  private Path lockFolder(String lock) {
-    Path schema = new Path(catalog().getDatabaseMetadata("default").locationUri());
-    String name = URLEncoder.encode(lock, StandardCharsets.UTF_8);
-    if (name.length() > MAX_NAME_LENGTH) {
-      name = UUID.nameUUIDFromBytes(lock.getBytes(StandardCharsets.UTF_8)).toString();
-    }
-    return new Path(schema, "_libra/turns/" + name);
+    return ClusterLock.take(name, isExclusive);
   }
 }

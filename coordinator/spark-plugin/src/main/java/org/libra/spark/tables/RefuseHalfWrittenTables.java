@@ -16,7 +16,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -34,7 +34,7 @@ public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    LockRegistryClient registry = LockStorage.current().registry();
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
     List<LogicalPlan> reads =
         PlanRewrite.allNodes(plan).stream().filter(RefuseHalfWrittenTables::listsFiles).toList();
     if (registry == null || reads.isEmpty()) {

@@ -1,5 +1,6 @@
 package org.libra.spark.tables;
 
+import org.libra.spark.locks.LockRegistries;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
@@ -108,6 +109,9 @@ public final class TableSettings {
     usesRemoteMetastore =
         conf.get("spark.sql.catalogImplementation", "").equals("hive")
             && !context.hadoopConfiguration().get("hive.metastore.uris", "").isEmpty();
+    if (usesRemoteMetastore || cachesFileLists) {
+      LockRegistries.OF_PROCESS.requireForAllStatements();
+    }
   }
 
   private static void replaceDefault(SparkConf conf, String key, String protocol) {

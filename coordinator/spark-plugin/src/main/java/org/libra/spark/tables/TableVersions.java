@@ -26,15 +26,14 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.locks.FolderVersions;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.locks.LockStorage;
+import org.libra.spark.locks.LockRegistries;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
  * Reads and changes table versions. A version is a token that changes with each write, and so
- * invalidates cached file lists. Versions are stored in Libra's registry. For older plug-ins, they
- * are also stored in files; see {@link TableVersionFiles}.
+ * invalidates cached file lists. Versions are stored in Libra's registry.
  */
 public final class TableVersions {
   private static final Logger LOG = LoggerFactory.getLogger(TableVersions.class);
@@ -75,36 +74,20 @@ public final class TableVersions {
    */
   static Version of(LogicalPlan node, SparkSession session) {
     Path folder = folder(node);
-    LockStorage storage = LockStorage.current();
-    if (folder == null || !storage.hasVersionsOfAllWriters()) {
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    if (folder == null || registry == null) {
       return null;
     }
     try {
-      String name = "";
-      long since = 0;
-      if (storage.registry() != null) {
-        FolderVersions.Version inRegistry =
-            storage
-                .registry()
-                .versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
-        if (inRegistry == null) {
-          return null;
-        }
-        name = inRegistry.registryId() + "-" + inRegistry.number();
-        since = inRegistry.learnedAt();
+      FolderVersions.Version inRegistry = registry.versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
+      if (inRegistry == null) {
+        return null;
       }
-      if (storage.hasFiles()) {
-        String inFiles = TableVersionFiles.version(folder, session.sessionState().newHadoopConf());
-        if (inFiles.isEmpty()) {
-          return null;
-        }
-        name += inFiles;
-        since = System.nanoTime();
-      }
+      String name = inRegistry.registryId() + "-" + inRegistry.number();
       Version version = SEEN.getIfPresent(folder);
       if (version == null || !version.name().equals(name)) {
         TableIdentifier table = ((LogicalRelation) node).catalogTable().get().identifier();
-        version = new Version(name, since, hasAllFilesIn(folder, table, session));
+        version = new Version(name, inRegistry.learnedAt(), hasAllFilesIn(folder, table, session));
         SEEN.put(folder, version);
       }
       return version.coversAllFiles() ? version : null;
@@ -152,11 +135,10 @@ public final class TableVersions {
    * Runs an action that changes files in these folders, and gives the affected tables new versions.
    */
   public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
-    Change noted = new Change(hasVersionFiles() ? folders : Set.of(), conf);
-    LockRegistryClient registry = LockStorage.current().registry();
     LockRegistryClient.Lock announced = null;
     try {
-      if (registry != null && !folders.isEmpty()) {
+      LockRegistryClient registry = folders.isEmpty() ? null : LockRegistries.OF_PROCESS.forWrite();
+      if (registry != null) {
         List<String> names = new ArrayList<>();
         for (Path folder : folders) {
           names.add(
@@ -168,7 +150,6 @@ public final class TableVersions {
         announced = registry.announceFolderChanges(names);
         LockWaits.awaitCancellably(announced::awaitAcquired);
       }
-      noted.begin();
       change.run();
     } catch (IOException error) {
       throw Errors.throwUnchecked(error);
@@ -176,58 +157,7 @@ public final class TableVersions {
       if (announced != null) {
         announced.release();
       }
-      noted.end();
       CHANGES.incrementAndGet();
-    }
-  }
-
-  static boolean hasVersionFiles() {
-    return TableSettings.cachesFileLists() && LockStorage.current().hasFiles();
-  }
-
-  /** Maintains the marker files that tell readers that a table's data is being moved or deleted. */
-  static final class Change {
-    private final Set<Path> folders;
-    private final Configuration conf;
-    private final List<Path> begun = new ArrayList<>();
-
-    Change(Set<Path> folders, Configuration conf) {
-      this.folders = folders;
-      this.conf = conf;
-    }
-
-    void begin() throws IOException {
-      for (TableVersionFiles notes : findVersionFiles()) {
-        begun.add(notes.noteChange());
-      }
-    }
-
-    /**
-     * Gives the tables new versions and removes their "changing" markers, even after a failed
-     * write. An I/O error is only logged, because the rows may already be committed. That is safe:
-     * while a marker remains, readers do not cache the table's file list.
-     */
-    void end() {
-      try {
-        // Search for the version files again instead of reusing those that begin() found. A table
-        // may have got its first version during the write.
-        for (TableVersionFiles notes : findVersionFiles()) {
-          notes.newVersion();
-        }
-        for (Path note : begun) {
-          note.getFileSystem(conf).delete(note, false);
-        }
-      } catch (IOException error) {
-        LOG.error("cannot note that {} has changed", folders, error);
-      }
-    }
-
-    private List<TableVersionFiles> findVersionFiles() throws IOException {
-      List<TableVersionFiles> all = new ArrayList<>();
-      for (Path folder : folders) {
-        all.addAll(TableVersionFiles.around(folder, conf));
-      }
-      return all;
     }
   }
 }

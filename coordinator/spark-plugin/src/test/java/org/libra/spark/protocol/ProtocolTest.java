@@ -125,7 +125,7 @@ class ProtocolTest {
             Protocol.CALLER_HEADER,
             Protocol.CANCEL_JOBS_ONLY_HEADER,
             Protocol.DEFAULT_SETTINGS_HEADER,
-            Protocol.LOCK_STORAGE_HEADER,
+            Protocol.REGISTRY_ID_HEADER,
             Protocol.REUSE_HEADER);
     assertEquals(
         example("names"),
