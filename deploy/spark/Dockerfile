@@ -46,8 +46,7 @@ RUN if [ -n "$LAKE" ]; then python3 /lake.py "$SPARK_HOME" $LAKE; fi
 ARG SOURCE_DATE_EPOCH
 RUN touch -d "@${SOURCE_DATE_EPOCH:-946684800}" "$SPARK_HOME"/jars/*.jar
 COPY coordinator/spark-plugin /src
-# The link has the earlier name of the jar, which settings and coordinators still use.
-RUN /src/build.sh /opt/libra/libra-spark.jar && ln -s libra-spark.jar /opt/libra/libra-spark-pools.jar
+RUN /src/build.sh /opt/libra/libra-spark.jar
 
 FROM ${BASE}
 ARG SOURCE_DATE_EPOCH

@@ -55,7 +55,7 @@ class Build:
         settings = {
             "spark.driver.extraClassPath": jar,
             "spark.driver.extraJavaOptions": "-XX:FlightRecorderOptions:stackdepth=512 -XX:-UseDynamicNumberOfCompilerThreads",
-            "spark.connect.grpc.interceptor.classes": PLUGIN + "PoolInterceptor",
+            "spark.connect.grpc.interceptor.classes": PLUGIN + "LibraInterceptor",
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": spark_port,
             "spark.scheduler.mode": "FAIR",

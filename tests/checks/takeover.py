@@ -47,7 +47,7 @@ class Cluster:
     def start_spark(self, port):
         settings = {
             "spark.driver.extraClassPath": self.jar,
-            "spark.connect.grpc.interceptor.classes": PLUGIN + "PoolInterceptor",
+            "spark.connect.grpc.interceptor.classes": PLUGIN + "LibraInterceptor",
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": port,
             "spark.ui.enabled": "false",

@@ -57,8 +57,8 @@ impl Plugins {
 
 /// Setting: the gRPC interceptors of the server.
 const INTERCEPTORS: &str = "spark.connect.grpc.interceptor.classes";
-/// The present and the earlier name of the plug-in's interceptor class, without the package.
-const PLUGIN_CLASSES: [&str; 2] = ["LibraInterceptor", "PoolInterceptor"];
+/// The name of the plug-in's interceptor class, without the package.
+const PLUGIN_CLASS: &str = "LibraInterceptor";
 const SCHEDULER_MODE: &str = "spark.scheduler.mode";
 /// Setting: the number of tables whose file list a session caches; 0 = none.
 const KEPT_FILE_LISTS: &str = "spark.sql.filesourceTableRelationCacheSize";
@@ -277,7 +277,7 @@ fn no_task_pools(settings: &BTreeMap<String, String>) -> Option<&'static str> {
 
 fn has_interceptor(settings: &BTreeMap<String, String>) -> bool {
     let mut classes = setting(settings, INTERCEPTORS).split(',');
-    classes.any(|class| PLUGIN_CLASSES.contains(&class.trim().rsplit('.').next().unwrap_or(class)))
+    classes.any(|class| class.trim().rsplit('.').next() == Some(PLUGIN_CLASS))
 }
 
 fn setting<'a>(settings: &'a BTreeMap<String, String>, key: &str) -> &'a str {
@@ -292,9 +292,9 @@ mod tests {
     fn task_pools_need_the_interceptor_and_fair_mode() {
         for (classes, mode, on) in [
             ("org.libra.spark.LibraInterceptor", "FAIR", true),
-            ("a.B, org.libra.spark.PoolInterceptor", "fair", true),
-            ("org.libra.spark.PoolInterceptor", "FIFO", false),
-            ("org.libra.spark.PoolInterceptor", "", false),
+            ("a.B, org.libra.spark.LibraInterceptor", "fair", true),
+            ("org.libra.spark.LibraInterceptor", "FIFO", false),
+            ("org.libra.spark.LibraInterceptor", "", false),
             ("a.B", "FAIR", false),
             ("", "FAIR", false),
         ] {
@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn lists_that_the_plug_in_refreshes_are_not_stale() {
-        for (interceptor, is_stale) in [("org.libra.spark.PoolInterceptor", false), ("", true)] {
+        for (interceptor, is_stale) in [("org.libra.spark.LibraInterceptor", false), ("", true)] {
             let settings = [
                 (KEPT_FILE_LISTS, "1000"),
                 (ALL_WRITERS_USE_PLUGIN, "true"),

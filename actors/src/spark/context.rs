@@ -17,15 +17,14 @@ use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
-use super::plugin_calls::{Hello, PROBE_SESSION, PROTOCOL};
+use super::plugin_calls::PROBE_SESSION;
 use super::session_state::{OPEN_KEY, Open};
 
 /// Error message of grpc-java when the server's code throws an exception. Without a SparkContext, this also
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
-const UNFIT_PLUGIN_CURE: &str =
-    "install the jar of the plug-in that fits this Spark, and restart Spark";
+const UNFIT_PLUGIN_CURE: &str = "install the jar of the plug-in that fits this Spark and this release of Libra, and restart Spark";
 
 /// Why Libra cannot open sessions on a Spark server that answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,9 +71,10 @@ impl Client {
             }
             version.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
         }
-        let error = match self.try_plugin(limit).await {
-            Ok(unusable) => return Ok(unusable),
-            Err(error) => error,
+        // A plug-in for another Spark may fail only when it opens a session.
+        let open = json!(Open::empty(self.endpoint().user_id(), PROBE_SESSION));
+        let Err(error) = self.set_in_plugin(OPEN_KEY, open.to_string(), limit).await else {
+            return Ok(None);
         };
         let has_thrown = matches!(
             error.kind,
@@ -82,11 +82,7 @@ impl Client {
         );
         let problem = match error.unfit_plugin() {
             Some(problem) => problem,
-            // The plug-in of 48bcabc does not say what is wrong.
-            None if has_thrown => {
-                "Libra's plug-in fails there, probably because it was built for another release of Spark; Spark's log \
-                 has the error"
-            }
+            None if has_thrown => "Libra's plug-in fails there; Spark's log has the error",
             None if error.is_from_spark() => return Ok(None),
             None => return Err(error),
         };
@@ -114,21 +110,6 @@ impl Client {
                 cure: "give the server a valid certificate for its host name, from an authority that the nodes trust (SSL_CERT_FILE)",
             })
         }
-    }
-
-    /// Compares the protocol versions. Then opens a session, because a plug-in for another Spark may fail only there.
-    async fn try_plugin(&self, limit: Duration) -> Result<Option<Unusable>, SparkError> {
-        if let Some(hello) = self.hello().await? {
-            let endpoint = self.endpoint().name();
-            tracing::debug!(endpoint, ?hello, "Libra's plug-in answers");
-            if let Some(unusable) = other_protocol(&hello) {
-                return Ok(Some(unusable));
-            }
-        }
-        let open = json!(Open::empty(self.endpoint().user_id(), PROBE_SESSION));
-        self.set_in_plugin(OPEN_KEY, open.to_string(), limit)
-            .await?;
-        Ok(None)
     }
 
     /// Asks Spark to analyze the plan of `spark.range(1)`. The inner error is the server's answer.
@@ -167,16 +148,6 @@ impl Client {
         }
         Ok(Err(status))
     }
-}
-
-fn other_protocol(hello: &Hello) -> Option<Unusable> {
-    (hello.protocol != PROTOCOL).then(|| Unusable {
-        problem: format!(
-            "the plug-in in its Spark {} speaks protocol {}, and this Libra speaks protocol {PROTOCOL}",
-            hello.spark_version, hello.protocol
-        ),
-        cure: "install the plug-in of this release of Libra, and restart Spark",
-    })
 }
 
 /// What the answer to a request for Spark's version says against the server; `None` if nothing.
@@ -228,9 +199,6 @@ mod tests {
         let refusal = Status::failed_precondition("LIBRA_PLUGIN_MISMATCH: It is for Spark 4.1.");
         let unusable = unusable_server(&Err(refusal)).unwrap();
         assert_eq!(unusable.problem, "It is for Spark 4.1");
-        let hello = json!({"protocol": 2, "sparkVersion": "4.3.0", "features": [], "new": 1});
-        let unusable = other_protocol(&serde_json::from_value(hello).unwrap()).unwrap();
-        assert!(unusable.problem.contains("4.3.0 speaks protocol 2"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use libra_proto::registry::{ReuseReport, StatementAccess};
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetOption, Operation, Set};
 use libra_proto::spark::{ConfigRequest, KeyValue};
-use libra_proto::types::{LOCKS_FEATURE, LockAnswer, LockReport};
+use libra_proto::types::{LockAnswer, LockReport, PLUGIN_PROTOCOL};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -32,9 +32,7 @@ use super::pushed_state::{GrantMessage, PushedState};
 /// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
 /// only one session in Spark.
 pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
-/// The version of the protocol. It changes only if one side can no longer understand the other.
-pub(super) const PROTOCOL: u32 = 1;
-/// The request header that makes the plug-in answer a call itself. Its value is [`PROTOCOL`].
+/// The request header that makes the plug-in answer a call itself. Its value is [`PLUGIN_PROTOCOL`].
 const CALL_HEADER: &str = "libra-call";
 /// The request header with the revision that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
@@ -64,23 +62,11 @@ const PROMISES_KEY: &str = "libra.promises";
 const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
 /// The same ids follow.
 const REUSE_KEY: &str = "libra.reuse/";
-
-/// The features of a plug-in that knows the keys with these names.
-const OBJECT_FEATURE: &str = "catalog-object";
-const MISSING_RIGHTS_FEATURE: &str = "missing-rights";
-const OWNERS_FEATURE: &str = "owners";
-const PROMISES_FEATURE: &str = "promises";
+const SPARK_VERSION_KEY: &str = "libra.spark-version";
 const CATALOG_ID_KEY: &str = "libra.catalog-id";
-const CATALOG_ID_FEATURE: &str = "catalog-id";
 const VIEW_OWNERS_KEY: &str = "libra.view-owners";
-const VIEW_OWNERS_FEATURE: &str = "view-owners";
 const METASTORE_KEY: &str = "libra.metastore";
-const METASTORE_FEATURE: &str = "metastore";
 const CORES_KEY: &str = "libra.cores";
-const CORES_FEATURE: &str = "cores";
-const RESERVES_FEATURE: &str = "reserves";
-const REUSE_FEATURE: &str = "reuse";
-const STOPPED_WRITE_FEATURE: &str = "stopped-write";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -93,16 +79,6 @@ const MAX_ATTEMPTS: usize = 4;
 /// After this time, this module stops resending a refused statement, because the session may have another owner by
 /// then. The caller gets an error and decides what to do.
 const REPEAT_WITHIN: Duration = Duration::from_secs(10);
-
-/// The plug-in's answer to the first call.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Hello {
-    pub(super) protocol: u32,
-    pub(super) spark_version: String,
-    /// The optional calls that the plug-in answers.
-    pub(super) features: Vec<String>,
-}
 
 /// The answer of the plug-in about Spark's operations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,13 +128,11 @@ pub struct GrantRequest {
     pub revoke: bool,
     pub grants: Vec<GrantMessage>,
     /// The names that the statement marks as users, with the word `USER`.
-    #[serde(default)]
     pub users: Vec<String>,
     /// Whether the statement says `ALL` in place of the rights.
-    #[serde(default)]
     pub all: bool,
-    /// The object of the grants. The plug-in of 48bcabc does not send it.
-    pub object: Option<CatalogObject>,
+    /// The object of the grants.
+    pub object: CatalogObject,
 }
 
 /// The end of a [`GrantRequest`].
@@ -258,30 +232,13 @@ pub enum VisibleChanges {
 }
 
 impl Client {
-    /// Whether the plug-in takes locks in the registry.
-    ///
-    /// # Errors
-    /// When Spark gives no answer in time.
-    pub async fn takes_locks(&self) -> Result<bool, SparkError> {
-        self.has_feature(LOCKS_FEATURE).await
-    }
-
-    /// Whether the plug-in reserves cores and preempts tasks.
-    ///
-    /// # Errors
-    /// When Spark gives no answer in time.
-    pub async fn reserves_cores(&self) -> Result<bool, SparkError> {
-        self.has_feature(RESERVES_FEATURE).await
-    }
-
     /// A text that is equal for servers with the same tables. It is empty if the server has a catalog of its own.
-    /// `None` if its plug-in does not say.
+    /// `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
-        self.ask_if_supported(CATALOG_ID_FEATURE, CATALOG_ID_KEY.to_owned())
-            .await
+        self.ask(CATALOG_ID_KEY.to_owned()).await
     }
 
     /// Why Spark cannot use its remote metastore; empty if it can. `None` if it has no such metastore, or no plug-in.
@@ -289,7 +246,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn metastore_problem(&self) -> Result<Option<String>, SparkError> {
-        let answer = self.ask_if_supported(METASTORE_FEATURE, METASTORE_KEY.to_owned());
+        let answer = self.ask(METASTORE_KEY.to_owned());
         Ok(answer.await?.flatten())
     }
 
@@ -301,25 +258,23 @@ impl Client {
         &self,
         limit: Duration,
     ) -> Result<Option<BTreeMap<String, Vec<String>>>, SparkError> {
-        self.ask_within(limit, VIEW_OWNERS_FEATURE, VIEW_OWNERS_KEY.to_owned())
-            .await
+        self.ask_within(limit, VIEW_OWNERS_KEY.to_owned()).await
     }
 
-    /// The version of Spark. `None` if it has no plug-in that tells it.
+    /// The version of Spark. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn spark_version(&self) -> Result<Option<String>, SparkError> {
-        Ok(self.hello().await?.map(|hello| hello.spark_version))
+        self.ask(SPARK_VERSION_KEY.to_owned()).await
     }
 
-    /// The cores of the server. `None` if it has no plug-in that tells them.
+    /// The cores of the server. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn cores(&self) -> Result<Option<Cores>, SparkError> {
-        self.ask_if_supported(CORES_FEATURE, CORES_KEY.to_owned())
-            .await
+        self.ask(CORES_KEY.to_owned()).await
     }
 
     /// Gives the plug-in the answer to its last report, and waits up to 2 s for its next one. `None` without a plug-in.
@@ -334,13 +289,12 @@ impl Client {
         report.await?.map(|report| self.read(&report)).transpose()
     }
 
-    /// Which promises hold on this server. `None` if it has no plug-in that tells them.
+    /// Which promises hold on this server. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn promises(&self) -> Result<Option<Vec<PromiseReport>>, SparkError> {
-        self.ask_if_supported(PROMISES_FEATURE, PROMISES_KEY.to_owned())
-            .await
+        self.ask(PROMISES_KEY.to_owned()).await
     }
 
     /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. Afterwards the
@@ -351,51 +305,29 @@ impl Client {
         operation_id: &str,
     ) -> Result<Option<StoppedWrite>, SparkError> {
         let key = format!("{STOPPED_WRITE_KEY}{session_id}/{operation_id}");
-        let write = self.ask_if_supported(STOPPED_WRITE_FEATURE, key).await?;
+        let write = self.ask(key).await?;
         Ok(write.flatten())
     }
 
     /// The result key of a query that has sent its last response, or why it has none.
     pub(super) async fn reuse_report(&self, session_id: &str, operation_id: &str) -> ReuseReport {
         let key = format!("{REUSE_KEY}{session_id}/{operation_id}");
-        match self.ask_within(REUSE_LIMIT, REUSE_FEATURE, key).await {
+        match self.ask_within(REUSE_LIMIT, key).await {
             Ok(Some(Some(report))) => report,
-            Ok(None) => ReuseReport::refused("Spark has no plug-in of this version of Libra"),
+            Ok(None) => ReuseReport::refused("Spark has no plug-in of Libra"),
             Ok(Some(None)) | Err(_) => ReuseReport::refused("Spark did not report its key"),
         }
     }
 
-    /// Tells the plug-in Libra's protocol version, and asks for its own. `None` without a plug-in, and with that of
-    /// 48bcabc. The call has no key, because that plug-in logs an error for each key that it does not know.
-    pub(super) async fn hello(&self) -> Result<Option<Hello>, SparkError> {
-        let no_key = OpType::GetOption(GetOption::default());
-        let answer = self.call_plugin(no_key, CALL_LIMIT).await?;
-        answer.map(|answer| self.read(&answer)).transpose()
-    }
-
-    async fn has_feature(&self, feature: &str) -> Result<bool, SparkError> {
-        let hello = self.hello().await?;
-        Ok(hello.is_some_and(|hello| hello.features.iter().any(|it| it == feature)))
-    }
-
-    /// Makes an optional call. `None` if the plug-in lacks the feature.
-    async fn ask_if_supported<T: DeserializeOwned>(
-        &self,
-        feature: &str,
-        key: String,
-    ) -> Result<Option<T>, SparkError> {
-        self.ask_within(CALL_LIMIT, feature, key).await
+    async fn ask<T: DeserializeOwned>(&self, key: String) -> Result<Option<T>, SparkError> {
+        self.ask_within(CALL_LIMIT, key).await
     }
 
     async fn ask_within<T: DeserializeOwned>(
         &self,
         limit: Duration,
-        feature: &str,
         key: String,
     ) -> Result<Option<T>, SparkError> {
-        if !self.has_feature(feature).await? {
-            return Ok(None);
-        }
         let get = GetOption { keys: vec![key] };
         let answer = self.call_plugin(OpType::GetOption(get), limit).await?;
         answer.map(|answer| self.read(&answer)).transpose()
@@ -424,7 +356,7 @@ impl Client {
     }
 
     /// The operations on this Spark server that have changed since an earlier answer. `since` is that answer's
-    /// [`Operations::next`], or 0 for all operations that the plug-in knows. `None` if no plug-in answers this call.
+    /// [`Operations::next`], or 0 for all operations that the plug-in knows. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -437,7 +369,7 @@ impl Client {
         answer.map(|answer| self.read(&answer)).transpose()
     }
 
-    /// An operation's plans and the stages that compute them, as JSON. `None` if Spark has no plug-in that answers this call.
+    /// An operation's plans and the stages that compute them, as JSON. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
@@ -449,7 +381,7 @@ impl Client {
     /// Waits some seconds for the next GRANT or REVOKE statement of this Spark. `Ok(None)` if there was none.
     ///
     /// # Errors
-    /// When Spark gives no answer in time, or has no plug-in that answers this call.
+    /// When Spark gives no answer in time, or has no plug-in.
     pub async fn grant_request(&self) -> Result<Option<GrantRequest>, SparkError> {
         let answer = self.ask_plugin(GRANT_REQUESTS_KEY.to_owned()).await?;
         let no_plugin = || SparkError::unreadable(&self.at_endpoint("the plug-in is missing"));
@@ -460,32 +392,22 @@ impl Client {
     /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
     pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
         let key = format!("{OBJECT_KEY}{}", json!(grant));
-        self.ask_if_supported(OBJECT_FEATURE, key).await.ok()?
+        self.ask(key).await.ok()?
     }
 
-    /// What a user owns. `None` if Spark has no plug-in that tells it.
+    /// What a user owns. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn owned_objects(&self, user: &str) -> Result<Option<OwnedObjects>, SparkError> {
-        self.ask_within(OWNED_LIMIT, OWNERS_FEATURE, format!("{OWNED_KEY}{user}"))
+        self.ask_within(OWNED_LIMIT, format!("{OWNED_KEY}{user}"))
             .await
-    }
-
-    /// Whether the plug-in knows the statements `OWNER TO` and `REASSIGN OWNED`.
-    ///
-    /// # Errors
-    /// When Spark gives no answer in time.
-    pub async fn changes_owners(&self) -> Result<bool, SparkError> {
-        self.has_feature(OWNERS_FEATURE).await
     }
 
     /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
     pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
         let key = MISSING_RIGHTS_KEY.to_owned();
-        self.ask_if_supported(MISSING_RIGHTS_FEATURE, key)
-            .await
-            .ok()?
+        self.ask(key).await.ok()?
     }
 
     /// Ends a GRANT or REVOKE statement.
@@ -518,7 +440,7 @@ impl Client {
         Ok(())
     }
 
-    /// Returns the answer of the plug-in. `None` if Spark has no plug-in that answers this call.
+    /// Returns the answer of the plug-in. `None` without a plug-in.
     pub(super) async fn set_in_plugin(
         &self,
         key: &str,
@@ -613,7 +535,7 @@ impl Client {
         ))
     }
 
-    /// What the plug-in answers for a key. `None` if Spark has no plug-in that answers this call.
+    /// What the plug-in answers for a key. `None` without a plug-in.
     pub(super) async fn ask_plugin(&self, key: String) -> Result<Option<String>, SparkError> {
         self.ask_plugin_within(key, CALL_LIMIT).await
     }
@@ -643,7 +565,7 @@ impl Client {
         };
         let call = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
             let headers = request.metadata_mut();
-            headers.insert(CALL_HEADER, MetadataValue::from(PROTOCOL));
+            headers.insert(CALL_HEADER, MetadataValue::from(PLUGIN_PROTOCOL));
             rpc.config(request).await
         };
         let answer = self.unary("Config", limit, message, call).await;
@@ -707,15 +629,13 @@ mod tests {
     #[test]
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
-            "protocol": PROTOCOL,
-            "features": [OBJECT_FEATURE, MISSING_RIGHTS_FEATURE, LOCKS_FEATURE, PROMISES_FEATURE, STOPPED_WRITE_FEATURE, RESERVES_FEATURE, REUSE_FEATURE, CATALOG_ID_FEATURE, CORES_FEATURE, OWNERS_FEATURE, VIEW_OWNERS_FEATURE, METASTORE_FEATURE],
+            "protocol": PLUGIN_PROTOCOL,
             "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY],
+                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY, SPARK_VERSION_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, REUSE_HEADER],
         });
         assert_eq!(names, example("names"));
-        check::<Hello>("hello");
         check::<OwnedObjects>("owned");
         check::<Cores>("cores");
         check::<LockReport>("lock-report");

@@ -120,7 +120,6 @@ struct Caller<'a> {
     groups: Vec<&'a String>,
     is_admin: bool,
     is_reader: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     runs_again: bool,
 }
 

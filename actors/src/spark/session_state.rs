@@ -6,7 +6,7 @@ use std::time::Duration;
 use libra_proto::registry::{
     SessionObject, SessionStateChange, SessionStateRecord, StatementError,
 };
-use libra_proto::types::{CACHE_OBJECT, ErrorClass, MAX_SESSION_STATE_BYTES};
+use libra_proto::types::{ErrorClass, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -96,14 +96,11 @@ impl SparkSession {
         is_clone: bool,
     ) -> Result<Option<String>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
-        // A cache stays behind, and older plug-ins do not know its object. Its end counts as a change, so the next
-        // report of the plug-in removes it from the registry.
-        let (caches, objects): (Vec<_>, Vec<_>) = objects.partition(|it| it.kind == CACHE_OBJECT);
         let request = json!(Open {
             act_as: user.to_owned(),
             is_clone,
-            last: state.map_or(0, |state| state.last) + caches.len() as u64,
-            entries: objects.into_iter().map(message_of).collect(),
+            last: state.map_or(0, |state| state.last),
+            entries: objects.map(message_of).collect(),
             ..Open::empty(self.user_id(), &self.session_id())
         });
         let client = self.client();

@@ -51,9 +51,9 @@ pub struct BatchDriverReport {
     /// The tables and views that the program has changed so far.
     #[serde(default)]
     pub writes: Vec<String>,
-    /// The features of the driver's plug-in.
+    /// The protocol version of the driver's plug-in. Only [`BatchPhase::Starting`] needs it.
     #[serde(default)]
-    pub features: Vec<String>,
+    pub protocol: u32,
 }
 
 /// A coordinator's response to a [`BatchDriverReport`].
@@ -95,7 +95,6 @@ pub struct BatchCommand {
     pub environment: BTreeMap<String, String>,
     pub files: Vec<BatchFile>,
     /// The first lines of the log. They name the settings that are ignored.
-    #[serde(default)]
     pub notes: Vec<String>,
 }
 

@@ -11,13 +11,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// Location of the plug-in's jar in the container images. Older images have only this name, and newer ones have both.
-pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark-pools.jar";
-/// The jar in the container images, by its present and its earlier name.
-const IMAGE_JARS: [&str; 2] = [
-    "/opt/libra/libra-spark.jar",
-    "/opt/libra/libra-spark-pools.jar",
-];
+/// Location of the plug-in's jar in the container images.
+pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark.jar";
 
 /// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `folder`
 /// only if neither the release nor the image has one.
@@ -43,7 +38,10 @@ fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
     static BUILDING: Mutex<()> = Mutex::new(());
     let _building = BUILDING.lock();
     fs::create_dir_all(folder)?;
-    let in_image = IMAGE_JARS.iter().map(PathBuf::from).find(|it| it.is_file());
+    let in_image = JAR_IN_IMAGE
+        .strip_prefix("local://")
+        .map(PathBuf::from)
+        .filter(|it| it.is_file());
     let jar = match libra_spark_plugin::shipped(spark_home).or(in_image) {
         Some(jar) => jar,
         None => libra_spark_plugin::build(spark_home, folder)?,

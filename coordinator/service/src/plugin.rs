@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use libra_config::Config;
 
 /// URL path under which the REST port offers the plug-in's jar.
-pub const JAR_PATH: &str = "/spark/libra-spark-pools.jar";
+pub const JAR_PATH: &str = "/spark/libra-spark.jar";
 
 /// Returns the folder for the output of drivers and for the plug-in's jar.
 pub fn folder(config: &Config) -> PathBuf {

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Time between two searches for new servers and lost owners, and the pause after a failed call.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Time between two calls to a server whose plug-in takes no locks here.
+/// Time between two calls to a server without a usable plug-in.
 const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
 
 /// The name of an endpoint, and the id of its server if Libra has launched it.
@@ -123,7 +123,6 @@ async fn answer(
         if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok()) {
             let Err(error) = answer_until_failure(&service, &client, &server, &registry_id).await;
             tracing::debug!(endpoint = server.0, %error, "cannot ask Spark for its locks");
-            // Spark logs a stack trace for each call with the wrong protocol.
             if endpoints
                 .defect(&server.0)
                 .is_some_and(|it| it.code == ErrorCode::SparkUnusable)
@@ -145,9 +144,6 @@ async fn answer_until_failure(
         registry_id: registry_id.to_owned(),
         ..LockAnswer::default()
     };
-    while !client.takes_locks().await? {
-        sleep(NO_PLUGIN_PAUSE).await;
-    }
     loop {
         // Read before the call: only a process that was there earlier can have been replaced by the one that answers.
         let earlier: Vec<LockOwner> = service.view(|registry| {

@@ -6,6 +6,7 @@ use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{BatchLaunch, LaunchBatch, Mode, PutSettings, RightsMode, Settings};
+use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_rest::HttpOptions;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -54,7 +55,7 @@ async fn admit(node: &TestNode, id: &str, driver: &str) -> Value {
         node,
         id,
         SECRET,
-        json!({ "driver": driver, "phase": "starting", "features": ["table-locks"] }),
+        json!({ "driver": driver, "phase": "starting", "protocol": PLUGIN_PROTOCOL }),
     )
     .await
 }
@@ -69,6 +70,21 @@ async fn put_log(node: &TestNode, id: &str, offset: usize, text: &str) -> Answer
 
 async fn get(node: &TestNode, id: &str) -> Value {
     node.client.get(&format!("{BATCHES}/{id}")).await.json
+}
+
+#[tokio::test]
+async fn a_driver_with_another_protocol_version_fails_its_batch() {
+    let node = TestNode::shared().await;
+    node.client.put("/api/v1/files/job.py", "print(1)").await;
+    let id = submit(&node, json!({"file": "libra:job.py"})).await;
+    launch(&node, &id, 1).await;
+    let starting = json!({ "driver": "a", "phase": "starting", "protocol": 99 });
+    assert_eq!(report(&node, &id, SECRET, starting).await["wanted"], false);
+    let error = get(&node, &id).await["error"].to_string();
+    assert!(
+        error.contains("protocol 99") && error.contains("spark.launch.jar"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

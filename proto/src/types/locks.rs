@@ -10,9 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::admin::{LockState, TableLock};
 use crate::registry::Lock;
 
-/// The feature of a plug-in that takes locks in the registry.
-pub const LOCKS_FEATURE: &str = "table-locks";
-
 /// A process that is silent for this long loses the locks under which it does not publish.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 

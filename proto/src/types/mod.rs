@@ -37,7 +37,7 @@ pub use ids::{
 pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
-pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LOCKS_FEATURE, LockAnswer, LockReport, QueuedLock};
+pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
 pub use reserves::{fit_reserves, free_for_pool};
 pub use reuse::ReuseRequest;
 pub use servers::{
@@ -47,3 +47,7 @@ pub use servers::{
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;
 pub use users::sorted_names;
+
+/// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
+/// the same one.
+pub const PLUGIN_PROTOCOL: u32 = 2;

@@ -150,7 +150,7 @@ impl SparkBuilder {
     pub fn with_plugin_jar(self, jar: &Path) -> Self {
         self.without_plugin()
             .class_path(jar)
-            .conf(INTERCEPTORS, "org.libra.spark.PoolInterceptor")
+            .conf(INTERCEPTORS, "org.libra.spark.LibraInterceptor")
     }
 
     /// Leaves Libra's plug-in out again.
@@ -221,7 +221,7 @@ pub fn build_plugin(folder: &Path) -> Result<PathBuf> {
         return Ok(jar.into());
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../coordinator/spark-plugin/build.sh");
-    let jar = folder.join("libra-spark-pools.jar");
+    let jar = folder.join("libra-spark.jar");
     let built = Command::new("sh").arg(script).arg(&jar).status()?;
     ensure!(built.success(), "the plug-in was not built: {built}");
     Ok(jar)

@@ -151,7 +151,7 @@ impl Driver {
         let last = String::from_utf8_lossy(&self.log);
         let last = last.lines().last().map(|line| vec![line.to_owned()]);
         let report = BatchDriverReport {
-            features: vec![libra_proto::types::LOCKS_FEATURE.to_owned()],
+            protocol: libra_proto::types::PLUGIN_PROTOCOL,
             driver: self.id.clone(),
             phase,
             application_id: Some("app-stub".to_owned()),

@@ -114,7 +114,7 @@ fn a_pod_runs_the_driver() {
     let arguments: Vec<String> = serde_json::from_value(container["args"].clone()).unwrap();
     assert_eq!(
         arguments.join(" "),
-        "java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp /opt/libra/libra-spark-pools.jar:/opt/spark/jars/* \
+        "java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp /opt/libra/libra-spark.jar:/opt/spark/jars/* \
          org.libra.spark.BatchDriver batch-7 http://a:1,http://b:2"
     );
 }

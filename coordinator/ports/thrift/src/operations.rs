@@ -142,7 +142,8 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
                 .as_ref()
                 .is_some_and(|it| it.error_class == "PARSE_SYNTAX_ERROR") =>
         {
-            let message = "metadata calls need the plug-in of this version of Libra in Spark";
+            // Only the plug-in's parser knows this statement.
+            let message = "metadata calls need the plug-in of Libra in Spark";
             Err(ServiceError::new(ErrorCode::NotImplemented, message).into())
         }
         Err(failure) => Err(failure),

@@ -349,7 +349,7 @@ impl Service {
                 is_part_of_all: request.all,
             });
         }
-        self.review_and_commit(&caller, &asked, change, request.object.as_ref())
+        self.review_and_commit(&caller, &asked, change, Some(&request.object))
             .await
     }
 

@@ -12,7 +12,7 @@ use libra_proto::types::{BatchId, UploadReference};
 type Conf = BTreeMap<String, String>;
 
 /// File name of Libra's plug-in. The driver puts the file into the program's working folder.
-const PLUGIN: &str = "libra-spark-pools.jar";
+const PLUGIN: &str = "libra-spark.jar";
 /// The setting and the class with which Spark loads Libra's plug-in into each program.
 const PLUGIN_CLASS: (&str, &str) = ("spark.plugins.defaultList", "org.libra.spark.BatchPlugin");
 /// Name of `current_user()` in the program.
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(
             submit.command.join(" "),
             "--master local[*] --deploy-mode client --name batch-7 --py-files a.py,s3a://b/c.zip \
-             --jars /opt/e.jar,libra-spark-pools.jar,d.jar job.py 2026-12-01 libra:x"
+             --jars /opt/e.jar,libra-spark.jar,d.jar job.py 2026-12-01 libra:x"
         );
         assert_eq!(submit.conf.get(USER).map(String::as_str), Some("alice"));
         assert_eq!(submit.conf.get("spark.jars"), None);
@@ -246,7 +246,7 @@ mod tests {
         let submit = submit("local[*]", &[("spark.y", "")], program);
         assert_eq!(
             submit.command.join(" "),
-            "--master local[*] --deploy-mode client --name daily --jars libra-spark-pools.jar \
+            "--master local[*] --deploy-mode client --name daily --jars libra-spark.jar \
              --archives hdfs:///env.zip#env s3a://jobs/my%20job.py"
         );
         assert_eq!(submit.environment["PYSPARK_PYTHON"], "env/bin/python");

@@ -16,7 +16,7 @@ use libra_proto::registry::{
     StatementError, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
-use libra_proto::types::{BatchId, ErrorClass, LOCKS_FEATURE, LockAnswer, LockReport, NodeId};
+use libra_proto::types::{BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL};
 use libra_raft::registry::{LIVY_LEVEL, Registry};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
@@ -139,7 +139,6 @@ impl Service {
         secret_hash: Vec<u8>,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
-        let takes_locks = report.features.iter().any(|it| it == LOCKS_FEATURE);
         let admit = command::Kind::AdmitDriver(AdmitDriver {
             batch: id.0,
             process_id: report.driver.clone(),
@@ -155,14 +154,14 @@ impl Service {
         if !is_admitted || batch.state() != BatchState::Running {
             return Ok(self.unwanted());
         }
+        if report.protocol != PLUGIN_PROTOCOL {
+            return self.refuse_other_protocol(caller, id, report).await;
+        }
         self.note_time_of_report(id);
         let config = self.config();
         let launch = config.batch_launch().unwrap_or_default();
         let mut submit = batch_submit(&config, &launch, &batch);
         if let Some(registry_id) = self.view(|it| it.registry_id().map(str::to_owned)) {
-            if !takes_locks {
-                return self.refuse_old_plugin(caller, id, report).await;
-            }
             let (secret, urls) = (
                 program_secret(&batch),
                 self.rest_urls(self.leader_id()).join(","),
@@ -184,14 +183,17 @@ impl Service {
         })
     }
 
-    async fn refuse_old_plugin(
+    async fn refuse_other_protocol(
         &self,
         caller: &Caller,
         id: BatchId,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
-        let message = "the program did not start: its plug-in locks tables only in files, where other writers do not \
-                       look. An operator can help: give drivers the plug-in of this release (spark.launch.jar, or the image)";
+        let message = format!(
+            "the program did not start: its plug-in speaks protocol {}, but the coordinator speaks protocol \
+             {PLUGIN_PROTOCOL}. An operator can help: give drivers the plug-in of this release (spark.launch.jar, or the image)",
+            report.protocol
+        );
         let end = EndBatch {
             batch: id.0,
             process_id: report.driver.clone(),
@@ -493,7 +495,7 @@ mod tests {
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),
-            features: Vec::new(),
+            protocol: PLUGIN_PROTOCOL,
         }
     }
 

@@ -153,12 +153,12 @@ impl Service {
         Ok(texts(&rows?, 0))
     }
 
-    /// Shared servers whose plug-in knows owners. No two of them are known to have the same tables.
+    /// Shared servers whose plug-in answers for their catalog. No two of them are known to have the same tables.
     pub(super) async fn server_for_each_catalog(&self) -> Vec<Client> {
         let mut servers = Vec::new();
         for server in self.working_servers() {
             if !self.has_tables_of(&servers, server.endpoint().name())
-                && server.changes_owners().await.unwrap_or(false)
+                && matches!(server.catalog_id().await, Ok(Some(_)))
             {
                 servers.push(server);
             }
@@ -175,11 +175,8 @@ impl Service {
         let unreached = names
             .iter()
             .filter(|name| !self.has_tables_of(servers, name));
-        let sentence = |name| {
-            format!(
-                "The tables of {name} were not searched: it is down, or has no plug-in of this version"
-            )
-        };
+        let sentence =
+            |name| format!("The tables of {name} were not searched: it is down, or has no plug-in");
         unreached.map(sentence).collect()
     }
 

@@ -30,8 +30,8 @@ impl Service {
                 let mut reports = match reports {
                     Some(Some(reports)) => reports,
                     Some(None) => unknown(
-                        "it has no plug-in, or an older one",
-                        "start Spark with the plug-in of this release (coordinator/spark-plugin)",
+                        "it has no plug-in",
+                        "start Spark with Libra's plug-in (coordinator/spark-plugin)",
                     ),
                     None => unknown("it does not answer", "check that Spark runs there"),
                 };
@@ -59,24 +59,13 @@ impl Service {
     }
 }
 
-/// `None` if the server has no plug-in that tells its promises.
+/// `None` if the server has no plug-in.
 async fn ask(client: &Client) -> Result<Option<Vec<PromiseReport>>, SparkError> {
-    let state = client.state();
-    let reserves_cores = client.reserves_cores().await?;
-    if let Some(state) = state.as_ref().filter(|_| reserves_cores) {
+    if let Some(state) = client.state() {
         // An idle server has not heard of changed pools yet.
-        client.push(state).await?;
+        client.push(&state).await?;
     }
-    let mut pools = state.iter().flat_map(|it| &it.pools);
-    let is_needed = pools.any(|it| it.reserved_cores > 0 || it.preempt_after_ms.is_some());
-    let too_old = (is_needed && !reserves_cores).then(|| PromiseReport {
-        promise: SHORT_QUERIES.to_owned(),
-        state: PromiseState::Off,
-        reason: "its plug-in neither reserves cores nor preempts".to_owned(),
-        cure: "start Spark with the plug-in of this release (coordinator/spark-plugin)".to_owned(),
-    });
-    let reports = client.promises().await?;
-    Ok(reports.map(|reports| reports.into_iter().chain(too_old).collect()))
+    client.promises().await
 }
 
 fn shrunk_slot_reserves(registry: &Registry, server: &str) -> Option<PromiseReport> {

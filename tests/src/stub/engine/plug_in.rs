@@ -21,14 +21,6 @@ impl Engine {
         self.advance(now);
         match request {
             _ if !self.settings.plug_in => Vec::new(),
-            ConfRequest::GetOption(keys) if keys.is_empty() => {
-                // The stub has no tables, so it never reports a lock.
-                let mut features = vec!["table-locks"];
-                features.extend((!self.settings.catalog_id.is_empty()).then_some("catalog-id"));
-                let hello = json!({"protocol": 1, "sparkVersion": "stub", "features": features});
-                let (key, value) = (String::new(), Some(hello.to_string()));
-                vec![ConfPair { key, value }]
-            }
             ConfRequest::GetOption(keys) => {
                 let pair = |key: &String| ConfPair {
                     key: key.clone(),
@@ -66,7 +58,10 @@ impl Engine {
     }
 
     fn report(&self, key: &str) -> Option<Value> {
-        if key == "libra.catalog-id" {
+        if key == "libra.spark-version" {
+            return Some(json!("stub"));
+        }
+        if key == "libra.catalog-id" && !self.settings.catalog_id.is_empty() {
             return Some(json!(self.settings.catalog_id));
         }
         if key == TASKS_KEY {
@@ -105,7 +100,7 @@ impl Engine {
         if known.any(|it| it.incarnation == self.incarnation && it.operation_id == operation_id) {
             self.settings.plans.clone()
         } else {
-            json!({"plans": [], "stages": []})
+            json!({"plans": [], "stages": [], "coreWaitMs": 0})
         }
     }
 

@@ -151,7 +151,7 @@ impl Default for Settings {
             keeps_state: false,
             catalog_id: String::new(),
             ignores_interrupts: false,
-            plans: json!({"plans": [[]], "stages": []}),
+            plans: json!({"plans": [[]], "stages": [], "coreWaitMs": 0}),
             operations: None,
             context_stopped: false,
             is_spark_3: false,

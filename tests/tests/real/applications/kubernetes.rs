@@ -192,7 +192,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     let arguments = container["args"].to_string();
     for expected in [
         "org.libra.spark.Application",
-        "local:///opt/libra/libra-spark-pools.jar",
+        "local:///opt/libra/libra-spark.jar",
         libra.api.base(),
     ] {
         ensure!(

@@ -13,7 +13,7 @@ fn plans() -> Value {
     let scan =
         json!({"id": 0, "name": name, "description": name, "rows": 9, "stages": [4], "inputs": []});
     let stage = json!({"stageId": 4, "waitMs": 0, "timeMs": 1_200, "tasks": 8, "spillBytes": 0});
-    json!({"plans": [[scan]], "stages": [stage]})
+    json!({"plans": [[scan]], "stages": [stage], "coreWaitMs": 0})
 }
 
 async fn slowest_step(api: &Api, job: &str) -> Result<String> {

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_tests::harness::{Cluster, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use reqwest::Method;
@@ -160,7 +161,7 @@ async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Re
     replace_leader(&mut cluster).await?;
 
     // The new leader may launch another driver. Then the secret of the first one is no longer valid.
-    let starting = |driver: &str| json!({ "driver": driver, "phase": "starting", "features": ["table-locks"] });
+    let starting = |driver: &str| json!({ "driver": driver, "phase": "starting", "protocol": PLUGIN_PROTOCOL });
     let (one, two) = (starting("one"), starting("two"));
     let (latest, driver) = until_some("a driver to be admitted", TIME_LIMIT, || async {
         let latest = master.until_launched(&batch).await?;

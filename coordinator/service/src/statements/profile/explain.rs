@@ -25,8 +25,8 @@ const MIN_MATCHES: u64 = 1_000_000;
 pub(super) struct Report {
     pub(super) plans: Vec<Vec<Operator>>,
     stages: Vec<SparkStage>,
-    /// How long all its tasks have waited for cores. Older plug-ins do not tell.
-    #[serde(default, rename = "coreWaitMs")]
+    /// How long all its tasks have waited for cores.
+    #[serde(rename = "coreWaitMs")]
     core_wait_ms: u64,
 }
 
@@ -395,7 +395,7 @@ mod tests {
     }
 
     fn profile(time_ms: u64, plan: &Value, stages: &[Value]) -> Profile {
-        let report = json!({"plans": [[], plan], "stages": stages});
+        let report = json!({"plans": [[], plan], "stages": stages, "coreWaitMs": 0});
         explain(JOB, "", time_ms, serde_json::from_value(report).unwrap())
     }
 

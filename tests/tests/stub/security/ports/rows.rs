@@ -91,7 +91,7 @@ fn rest(job: &str) -> Vec<Row> {
         ("PUT /spark/batches/{id}/log", "/spark/batches/batch-1/log?offset=0", "", "000000000"),
         ("GET /spark/batches/{id}/files/{name}", "/spark/batches/batch-1/files/a.py", "", "000000000"),
         // Only nodes that launch Spark applications have this file.
-        ("GET /spark/libra-spark-pools.jar", "", "", "000000000"),
+        ("GET /spark/libra-spark.jar", "", "", "000000000"),
 
         // Refusals of a tool are answers: `coordinator/tests/rest/mcp.rs` has them.
         ("POST /mcp", "", r#"{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}"#, KNOWN),

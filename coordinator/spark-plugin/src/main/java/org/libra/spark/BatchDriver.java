@@ -61,7 +61,7 @@ public final class BatchDriver {
    * The file name of the plug-in's jar in the program's working directory. Do not change it:
    * coordinators use this name on the spark-submit command line.
    */
-  private static final String PLUGIN = "libra-spark-pools.jar";
+  private static final String PLUGIN = "libra-spark.jar";
 
   /** The environment variable with options for the JVM of {@code spark-submit}. */
   private static final String JAVA_OPTIONS = "SPARK_SUBMIT_OPTS";
@@ -392,7 +392,7 @@ public final class BatchDriver {
         progress.usage(),
         progress.reads(),
         progress.writes(),
-        Protocol.FEATURES);
+        Protocol.VERSION);
   }
 
   /** Sends a report once. Returns null if no coordinator answers. */

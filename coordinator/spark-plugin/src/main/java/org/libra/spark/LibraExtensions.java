@@ -49,7 +49,6 @@ import scala.runtime.BoxedUnit;
 
 /** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
 final class LibraExtensions {
-  private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
 
   /**
    * The setting for Parquet's vectored reads. The plug-in turns them off, because Spark's metrics
@@ -84,7 +83,6 @@ final class LibraExtensions {
 
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
-    showEarlierName(context.conf());
     keepSentResponses(context.conf());
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
@@ -153,20 +151,6 @@ final class LibraExtensions {
       SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     shareTables(extensions);
-  }
-
-  /**
-   * Rewrites the interceptor setting to the old class name {@link PoolInterceptor}, because older
-   * coordinators detect the plug-in by that name. This does not affect Spark, which has already
-   * loaded its interceptors.
-   */
-  private static void showEarlierName(SparkConf conf) {
-    if (conf.contains(INTERCEPTORS)) {
-      conf.set(
-          INTERCEPTORS,
-          conf.get(INTERCEPTORS)
-              .replace(LibraInterceptor.class.getName(), PoolInterceptor.class.getName()));
-    }
   }
 
   /**

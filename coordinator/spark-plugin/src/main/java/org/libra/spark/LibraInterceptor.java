@@ -17,7 +17,7 @@ import org.sparkproject.connect.grpc.Status;
  * call fails with the reason. So this class must link on every version: it uses only gRPC, and
  * leaves the work to {@link ConnectInterceptor}.
  */
-public class LibraInterceptor implements ServerInterceptor {
+public final class LibraInterceptor implements ServerInterceptor {
 
   private final ServerInterceptor delegate;
 
@@ -28,7 +28,7 @@ public class LibraInterceptor implements ServerInterceptor {
   }
 
   @Override
-  public final <Q, A> ServerCall.Listener<Q> interceptCall(
+  public <Q, A> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, A> call, Metadata headers, ServerCallHandler<Q, A> next) {
     return delegate.interceptCall(call, headers, next);
   }

@@ -25,7 +25,7 @@ final class BatchDriverTest {
       """
       {"wanted": true, "stop": false, "coordinators": [], "logNodes": [], "maxLogBytes": 1000,
        "submit": {"command": [], "conf": {}, "environment": {},
-                  "files": [{"name": "job.py", "url": "/job.py", "sha256": "%s"}]}}
+                  "notes": [], "files": [{"name": "job.py", "url": "/job.py", "sha256": "%s"}]}}
       """
           .formatted(EMPTY_SHA256);
 

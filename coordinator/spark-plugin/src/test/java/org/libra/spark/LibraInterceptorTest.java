@@ -14,7 +14,6 @@ import org.junit.jupiter.api.Test;
 import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
@@ -41,19 +40,13 @@ class LibraInterceptorTest {
   }
 
   @Test
-  void everyCoordinatorHearsTheProtocolVersionButOnlyOneWithThatVersionIsServed()
-      throws IOException {
-    for (String version : List.of("1", "2")) {
-      HandshakeResponse hello = Json.read(ask(version).get(0), HandshakeResponse.class);
-      assertEquals(
-          new HandshakeResponse(1, SparkVersion.runtimeVersion(), Protocol.FEATURES), hello);
-    }
-    assertEquals("[]", ask("1", Protocol.MISSING_RIGHTS_KEY).get(0));
+  void aCoordinatorWithAnotherProtocolVersionIsRefused() {
+    assertEquals("[]", ask("2", Protocol.MISSING_RIGHTS_KEY).get(0));
     assertEquals(
         List.of(
-            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 1, but the coordinator speaks"
-                + " protocol 2."),
-        ask("2", Protocol.MISSING_RIGHTS_KEY));
+            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 2, but the coordinator speaks"
+                + " protocol 3: start Spark with the plug-in of the coordinator's release."),
+        ask("3", Protocol.MISSING_RIGHTS_KEY));
   }
 
   /**

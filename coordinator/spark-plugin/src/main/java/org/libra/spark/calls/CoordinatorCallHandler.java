@@ -12,7 +12,6 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.protocol.HandshakeResponse;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.LockMessages;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
@@ -75,16 +74,9 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
     try {
       ConfigResponse.Builder response = ConfigResponse.newBuilder();
       ConfigRequest.Operation operation = ((ConfigRequest) request).getOperation();
-      if (operation.hasGetOption() && operation.getGetOption().getKeysCount() == 0) {
-        // Answer the handshake even if the protocol versions differ, so that the coordinator can
-        // report a mismatch.
-        HandshakeResponse hello =
-            new HandshakeResponse(
-                Protocol.VERSION, SparkVersion.runtimeVersion(), Protocol.FEATURES);
-        response.addPairs(pair("", Json.write(hello)));
-      } else if (!version.equals(String.valueOf(Protocol.VERSION))) {
+if (!version.equals(String.valueOf(Protocol.VERSION))) {
         String reason =
-            "Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s."
+            ("Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s:" + " start Spark with the plug-in of the coordinator's release.")
                 .formatted(Protocol.VERSION, version);
         call.close(
             Status.FAILED_PRECONDITION.withDescription(Protocol.VERSION_MISMATCH_PREFIX + reason),
@@ -130,6 +122,7 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
       case Protocol.VIEW_OWNERS_KEY -> Json.write(OwnedObjects.viewsByOwner());
       case Protocol.METASTORE_KEY -> Json.write(MetastoreProbe.problem(context()));
       case Protocol.CATALOG_ID_KEY -> Json.write(CatalogId.of(context()));
+      case Protocol.SPARK_VERSION_KEY -> Json.write(SparkVersion.runtimeVersion());
       case Protocol.CORES_KEY -> Json.write(CoreScheduler.of(context()).coresReport());
       case Protocol.PROMISES_KEY -> Json.write(Promises.check(context()));
       case Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX ->

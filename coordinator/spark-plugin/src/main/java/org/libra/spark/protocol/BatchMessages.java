@@ -30,7 +30,7 @@ public final class BatchMessages {
       @MayBeAbsent ResourceUsage usage,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
-      List<String> features) {}
+      @JsonProperty("protocol") int protocolVersion) {}
 
   /** What the tasks of a program have consumed. */
   public record ResourceUsage(
@@ -41,9 +41,9 @@ public final class BatchMessages {
       long spillBytes,
       long tasks,
       long failedTasks,
-      @MayBeAbsent double coreWaitSeconds,
-      @MayBeAbsent long preemptedTasks,
-      @MayBeAbsent double preemptedCoreSeconds) {}
+      double coreWaitSeconds,
+      long preemptedTasks,
+      double preemptedCoreSeconds) {}
 
   /**
    * A coordinator's answer to a {@link Report}.
@@ -78,7 +78,7 @@ public final class BatchMessages {
       Map<String, String> conf,
       Map<String, String> environment,
       List<FileToDownload> files,
-      @MayBeAbsent @JsonProperty("notes") List<String> initialLogLines) {}
+      @JsonProperty("notes") List<String> initialLogLines) {}
 
   /**
    * A file that the driver must put into the program's working folder.

@@ -15,7 +15,7 @@ public record CallerInfo(
     List<String> groups,
     boolean isAdmin,
     @JsonProperty("isReader") boolean hasReadOnlyToken,
-    @MayBeAbsent @JsonProperty("runsAgain") boolean retriedAfterServerLoss) {
+    @JsonProperty("runsAgain") boolean retriedAfterServerLoss) {
   /** Describes a user who has no groups and no special role. */
   public static final CallerInfo PLAIN_USER = new CallerInfo(List.of(), false, false, false);
 }

@@ -34,7 +34,7 @@ public final class GrantMessages {
       ObjectInfo object) {}
 
   /**
-   * Libra's answer to a {@link Request}. Older coordinators send only the first two fields.
+   * Libra's answer to a {@link Request}.
    *
    * @param error why the statement failed; empty on success
    * @param rightWouldRemain true if the REVOKE failed because the grantee would still have the
@@ -43,8 +43,8 @@ public final class GrantMessages {
   public record Answer(
       String id,
       String error,
-      @MayBeAbsent @JsonProperty("isNotRevoked") boolean rightWouldRemain,
-      @MayBeAbsent List<String> warnings) {}
+      @JsonProperty("isNotRevoked") boolean rightWouldRemain,
+      List<String> warnings) {}
 
   /**
    * What the catalog knows about a table, a schema or a catalog.

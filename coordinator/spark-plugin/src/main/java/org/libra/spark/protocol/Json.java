@@ -18,7 +18,7 @@ import java.util.List;
  * Reads and writes the messages of this package.
  *
  * <p>A missing field is an error, unless it is marked {@link MayBeAbsent}. An unknown field is
- * ignored, because the sender may run a newer release.
+ * ignored.
  */
 public final class Json {
   private static final ObjectMapper MAPPER =

@@ -23,7 +23,7 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
       int weight,
       int minShare,
       String schedulingMode,
-      @MayBeAbsent int reservedCores,
+      int reservedCores,
       @MayBeAbsent Long preemptAfterMs) {}
 
   /**
@@ -38,5 +38,5 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
 
   /** A user, with the groups and role that they had at their last login. */
   public record User(
-      String name, List<String> groups, boolean isAdmin, @MayBeAbsent boolean isDisabled) {}
+      String name, List<String> groups, boolean isAdmin, boolean isDisabled) {}
 }

@@ -7,24 +7,11 @@ import java.util.List;
  * proto/plugin} in Libra's repository describes each call, and has an example of each message.
  */
 public final class Protocol {
-  /** The protocol version. Increase it only for an incompatible change. */
-  public static final int VERSION = 1;
+  /** The protocol version. Coordinators use only a plug-in with their own version. */
+  public static final int VERSION = 2;
 
-  /** The optional protocol features that this plug-in supports. */
-  public static final List<String> FEATURES =
-      List.of(
-          "catalog-object",
-          "missing-rights",
-          "table-locks",
-          "promises",
-          "stopped-write",
-          "reserves",
-          "reuse",
-          "catalog-id",
-          "cores",
-          "owners",
-          "view-owners",
-          "metastore");
+  /** Reading this key returns the version of Spark. */
+  public static final String SPARK_VERSION_KEY = "libra.spark-version";
 
   /**
    * The prefix of the error message for a version mismatch between the plug-in and either Spark or

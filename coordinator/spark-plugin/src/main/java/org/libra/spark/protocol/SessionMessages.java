@@ -10,11 +10,10 @@ public final class SessionMessages {
   private SessionMessages() {}
 
   /**
-   * Asks the plug-in to restore a session, and to track its changes from then on. Older
-   * coordinators may send only the first two fields.
+   * Asks the plug-in to restore a session, and to track its changes from then on.
    *
    * @param user the session's user id in Spark Connect
-   * @param objectOwner the owner of the restored views and functions; empty or null for the user
+   * @param objectOwner the owner of the restored views and functions; empty for the user
    *     that runs Spark
    * @param isClone whether the entries come from another session that stays open
    * @param lastChangeNumber the sequence number of the session's latest change
@@ -22,10 +21,10 @@ public final class SessionMessages {
   public record RestoreRequest(
       String user,
       String session,
-      @MayBeAbsent @JsonProperty("actAs") String objectOwner,
-      @MayBeAbsent boolean isClone,
-      @MayBeAbsent @JsonProperty("last") long lastChangeNumber,
-      @MayBeAbsent List<Entry> entries) {}
+      @JsonProperty("actAs") String objectOwner,
+      boolean isClone,
+      @JsonProperty("last") long lastChangeNumber,
+      List<Entry> entries) {}
 
   /** An object that could not be restored, with the reason. */
   public record RestoreFailure(

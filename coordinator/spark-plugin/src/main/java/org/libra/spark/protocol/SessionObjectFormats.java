@@ -7,8 +7,7 @@ import java.util.Map;
 
 /**
  * The JSON formats of session objects, as stored in {@link SessionMessages.Entry#value}.
- * Coordinators treat them as opaque. Keep them compatible: a session can move to a server with
- * another plug-in release.
+ * Coordinators treat them as opaque. They are stored in the registry, so they outlive the plug-in that wrote them.
  */
 public final class SessionObjectFormats {
   private SessionObjectFormats() {}
@@ -49,8 +48,7 @@ public final class SessionObjectFormats {
    * The request that created a view or a function. Either {@code sql} or {@code command} is set.
    *
    * @param command a serialized Spark Connect command
-   * @param fingerprint is used to check that replaying the request creates the same object; null if
-   *     no check is needed, or if an older plug-in recorded the request
+   * @param fingerprint is used to check that replaying the request creates the same object; null for a function that needs no check
    */
   public record RecordedCall(
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}

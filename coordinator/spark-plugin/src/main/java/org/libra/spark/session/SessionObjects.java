@@ -173,7 +173,7 @@ final class SessionObjects {
    * Verifies that a replayed request has recreated the original object. A view also gets its
    * original random seeds back.
    *
-   * @param fingerprint the original's fingerprint; null if an older plug-in recorded the request
+   * @param fingerprint the original's fingerprint; null for a function that needs no check
    * @throws IllegalStateException if the objects differ
    */
   void compare(String kind, String name, Fingerprint fingerprint) {
@@ -186,13 +186,7 @@ final class SessionObjects {
     }
     TemporaryViewRelation view = catalog().getRawTempView(name).get();
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
-    // Without a fingerprint, reject a view that now reads a table with the same name as the view.
-    // The original may have read an earlier view of that name, which older plug-ins did not keep.
-    if (fingerprint == null && ViewFingerprint.readsTable(plan, name)) {
-      throw new IllegalStateException(
-          "it may have been made from an earlier view of this name, which was not kept");
-    }
-    if (fingerprint != null && !ViewFingerprint.matches(plan, fingerprint)) {
+    if (!ViewFingerprint.matches(plan, fingerprint)) {
       throw new IllegalStateException(
           "it could have other rows or columns, because what it reads has changed since it was"
               + " created");

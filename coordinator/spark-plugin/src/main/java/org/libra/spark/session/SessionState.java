@@ -114,7 +114,7 @@ final class SessionState {
       Set<List<String>> copied = request.isClone() ? objects.all().keySet() : Set.of();
       Predicate<SessionLog.Entry> isMissing =
           entry -> !(canBeCall(entry.kind()) && copied.contains(key(entry)));
-      CurrentUserContext.CURRENT_USER().set(Objects.requireNonNullElse(request.objectOwner(), ""));
+      CurrentUserContext.CURRENT_USER().set(request.objectOwner());
       Caller.setCurrent(Caller.SESSION_RESTORER);
       try {
         holder.withSession(
@@ -155,7 +155,7 @@ final class SessionState {
    */
   private void restore(SessionLog.Entry entry, Map<List<String>, Exception> errors) {
     if (entry.kind().equals(SessionLog.CACHE)) {
-      // Only an older coordinator sends this entry. The next report removes it.
+      // Cached data stays on its server. The next report removes this entry.
       return;
     }
     try {

@@ -120,22 +120,11 @@ final class ViewFingerprint {
         : own.columnsAndSourcesHash().equals(other.columnsAndSourcesHash());
   }
 
-  /** Returns whether the plan reads a table of this name, in any schema. */
-  static boolean readsTable(LogicalPlan plan, String name) {
-    ViewFingerprint found = new ViewFingerprint();
-    found.addPlan(plan, true);
-    return found.tables.stream()
-        .anyMatch(table -> table.contains("." + name.toLowerCase(Locale.ROOT) + " "));
-  }
-
   /**
    * Returns the plan with the random seeds of the original view, so that {@code rand()} and {@code
    * uuid()} give the same values after a failover.
    */
   static LogicalPlan withSeeds(LogicalPlan plan, Fingerprint fingerprint) {
-    if (fingerprint == null) {
-      return plan;
-    }
     Iterator<Long> seeds = fingerprint.randomSeeds().iterator();
     return mapSeeds(plan, seed -> seeds.hasNext() ? seeds.next() : seed);
   }

@@ -40,7 +40,6 @@ class ProtocolTest {
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),
           entry("owned", GrantMessages.Owned.class),
-          entry("hello", HandshakeResponse.class),
           entry("lock-answer", LockMessages.RegistryResponse.class),
           entry("lock-report", LockMessages.ProcessReport.class),
           entry("promise", PromiseReport.class),
@@ -84,11 +83,11 @@ class ProtocolTest {
   @ParameterizedTest
   @MethodSource("messages")
   void aMessageHasTheFieldsOfItsExampleAndIgnoresOthers(String name) throws IOException {
-    String ofLaterRelease = example(name).put("newField", 1).toString();
-    assertEquals(example(name), readAndWrite(ofLaterRelease, MESSAGES.get(name)));
+    String extended = example(name).put("newField", 1).toString();
+    assertEquals(example(name), readAndWrite(extended, MESSAGES.get(name)));
     // Json.write leaves out nulls. This mapper writes them, so it shows fields that the example
     // lacks.
-    Object message = Json.read(ofLaterRelease, MESSAGES.get(name));
+    Object message = Json.read(extended, MESSAGES.get(name));
     assertEquals(example(name), TREES.readTree(TREES.writeValueAsString(message)));
   }
 
@@ -114,7 +113,7 @@ class ProtocolTest {
             Protocol.CORES_KEY,
             Protocol.OWNED_KEY_PREFIX,
             Protocol.VIEW_OWNERS_KEY,
-            Protocol.METASTORE_KEY);
+            Protocol.METASTORE_KEY, Protocol.SPARK_VERSION_KEY);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,
@@ -133,8 +132,6 @@ class ProtocolTest {
             Map.of(
                 "protocol",
                 Protocol.VERSION,
-                "features",
-                Protocol.FEATURES,
                 "keys",
                 keys,
                 "headers",
@@ -158,27 +155,12 @@ class ProtocolTest {
   }
 
   @Test
-  void theShorterMessagesOfOlderCoordinatorsAreRead() throws IOException {
-    assertEquals(
-        new GrantMessages.Answer("1", "", false, List.of()),
-        read("{'id': '1', 'error': ''}", GrantMessages.Answer.class));
-    assertEquals(
-        new SessionMessages.RestoreRequest("u", "s", null, false, 0, List.of()),
-        read("{'user': 'u', 'session': 's'}", SessionMessages.RestoreRequest.class));
+  void anOptionalFieldMayBeNull() throws IOException {
     assertEquals(
         new SessionMessages.ChangesRequest("u", "s", 0, null),
         read(
             "{'user': 'u', 'session': 's', 'since': 0, 'handOver': null}",
             SessionMessages.ChangesRequest.class));
-    assertEquals(
-        CallerInfo.PLAIN_USER,
-        read("{'groups': [], 'isAdmin': false, 'isReader': false}", CallerInfo.class));
-    assertEquals(
-        List.of(),
-        read(
-                "{'command': [], 'conf': {}, 'environment': {}, 'files': []}",
-                BatchMessages.SubmitCommand.class)
-            .initialLogLines());
   }
 
   /** Libra stores these values, and a plug-in of another release may read them. */

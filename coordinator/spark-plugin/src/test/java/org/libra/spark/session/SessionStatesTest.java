@@ -72,7 +72,7 @@ class SessionStatesTest {
   }
 
   private static ObjectNode request(String session) {
-    return JSON.createObjectNode().put("user", "ann").put("session", session).put("actAs", "ann");
+    return JSON.createObjectNode().put("user", "ann").put("session", session).put("actAs", "ann").put("isClone", false).put("last", 0).set("entries", JSON.createArrayNode());
   }
 
   private static String sendOpen(JsonNode request) throws IOException {
@@ -93,7 +93,7 @@ class SessionStatesTest {
     session(session);
     ObjectNode request = request(session);
     request.put("last", state.path("last").asLong());
-    request.set("entries", state.path("entries"));
+    request.set("entries", state.withArray("entries"));
     return JSON.readTree(sendOpen(request));
   }
 
@@ -387,17 +387,6 @@ class SessionStatesTest {
             call ->
                 ((ObjectNode) call.path("fingerprint")).put("spark", "4.0.0").put("plan", "other"));
     assertEquals(List.of("view changed"), restore(other, state).findValuesAsText("what"));
-  }
-
-  @Test
-  void aViewOfAnOlderPlugInIsNamedIfItMayHaveReplacedItself() throws Exception {
-    SparkSession session = open(one, JSON.createObjectNode());
-    run("CREATE TABLE older USING parquet AS SELECT 1 AS a");
-    createView(session, "same", "SELECT * FROM older");
-    createView(session, "older", "SELECT * FROM older");
-    assertEquals(
-        List.of("view older"),
-        restore(other, withCalls(call -> call.remove("fingerprint"))).findValuesAsText("what"));
   }
 
   /** The state of the session, whose entries are all calls, after a change of each call. */
