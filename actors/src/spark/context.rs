@@ -11,14 +11,13 @@ use libra_proto::spark::{
     AnalyzePlanRequest, AnalyzePlanResponse, Plan, Range, Relation, analyze_plan_response, plan,
     relation,
 };
-use serde_json::json;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::client::{Client, user_context};
 use super::error::{SparkError, SparkErrorKind, classify};
-use super::plugin_calls::PROBE_SESSION;
-use super::session_state::{OPEN_KEY, Open};
+use super::plugin_protocol::{Call, PROBE_SESSION};
+use super::session_messages::{Open, Opened};
 
 /// Error message of grpc-java when the server's code throws an exception. Without a SparkContext, this also
 /// happens in the code that reports Spark's errors.
@@ -72,8 +71,9 @@ impl Client {
             version.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
         }
         // A plug-in for another Spark may fail only when it opens a session.
-        let open = json!(Open::empty(self.endpoint().user_id(), PROBE_SESSION));
-        let Err(error) = self.set_in_plugin(OPEN_KEY, open.to_string(), limit).await else {
+        let open = Open::empty(self.endpoint().user_id(), PROBE_SESSION);
+        let opened = self.call_plugin::<Option<Opened>>(Call::OpenSession(&open), limit);
+        let Err(error) = opened.await else {
             return Ok(None);
         };
         let has_thrown = matches!(

@@ -25,9 +25,11 @@ mod observer;
 mod open;
 mod options;
 mod plugin_calls;
+mod plugin_protocol;
 mod pushed_state;
 pub mod seal;
 mod session;
+mod session_messages;
 mod session_state;
 mod stream;
 mod streaming;
@@ -45,9 +47,10 @@ pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
-    CatalogObject, CoreWait, Cores, GrantAnswer, GrantRequest, Operations, OwnedObjects,
-    PromiseReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
+    CatalogObject, CoreWait, Cores, GrantRequest, Operations, OwnedObjects, PromiseReport,
+    SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
+pub use plugin_protocol::GrantAnswer;
 pub use pushed_state::{
     GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
     StateSource,

@@ -1,6 +1,4 @@
-//! Calls to Libra's plug-in in Spark (`coordinator/spark-plugin`). Each call uses Spark Connect's method `Config` and a
-//! header that no client can send. Without the plug-in, Spark treats the call's key as an unknown setting.
-//! `proto/plugin` describes the protocol, and has an example of each message.
+//! Calls to Libra's plug-in in Spark (`coordinator/spark-plugin`). [`Call`] lists them.
 //!
 //! Each statement names the revision of the state that it relies on. If the plug-in has an older state, or none, the
 //! plug-in refuses the statement before anything runs. Then Libra pushes the current state and resends the statement.
@@ -13,27 +11,18 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::PromiseState;
 use libra_proto::registry::{ReuseReport, StatementAccess};
-use libra_proto::spark::config_request::operation::OpType;
-use libra_proto::spark::config_request::{GetOption, Operation, Set};
-use libra_proto::spark::{ConfigRequest, KeyValue};
-use libra_proto::types::{LockAnswer, LockReport, PLUGIN_PROTOCOL};
+use libra_proto::types::{LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::MetadataValue;
-use tonic::{Request, Status};
 
-use super::client::{Client, Rpc, user_context};
+use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
+use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
 use super::pushed_state::{GrantMessage, PushedState};
 
-/// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
-/// only one session in Spark.
-pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
-/// The request header that makes the plug-in answer a call itself. Its value is [`PLUGIN_PROTOCOL`].
-const CALL_HEADER: &str = "libra-call";
 /// The request header with the revision that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
 /// The trailer by which the plug-in says that it has refused a statement because its state is too old.
@@ -42,31 +31,6 @@ const BEHIND_TRAILER: &str = "libra-behind";
 const REGISTRY_HEADER: &str = "libra-registry";
 /// The request header that asks for the result key of a query.
 pub(super) const REUSE_HEADER: &str = "libra-reuse-bin";
-
-const STATE_KEY: &str = "libra.state";
-const OPERATIONS_KEY: &str = "libra.operations";
-/// The id of an operation follows.
-const PROFILE_KEY: &str = "libra.profile/";
-const GRANT_REQUESTS_KEY: &str = "libra.grant-requests";
-const GRANT_ANSWER_KEY: &str = "libra.grant-answer";
-/// A table, schema or catalog follows, as JSON.
-const OBJECT_KEY: &str = "libra.object/";
-/// The name of a user follows.
-const OWNED_KEY: &str = "libra.owned/";
-const MISSING_RIGHTS_KEY: &str = "libra.missing-rights";
-/// The answer is the number of running tasks of each operation that has some.
-const TASKS_KEY: &str = "libra.tasks";
-const LOCKS_KEY: &str = "libra.locks";
-const PROMISES_KEY: &str = "libra.promises";
-/// The ids of a Spark session and of its operation follow, with a slash between them.
-const STOPPED_WRITE_KEY: &str = "libra.stopped-write/";
-/// The same ids follow.
-const REUSE_KEY: &str = "libra.reuse/";
-const SPARK_VERSION_KEY: &str = "libra.spark-version";
-const CATALOG_ID_KEY: &str = "libra.catalog-id";
-const VIEW_OWNERS_KEY: &str = "libra.view-owners";
-const METASTORE_KEY: &str = "libra.metastore";
-const CORES_KEY: &str = "libra.cores";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
@@ -133,25 +97,6 @@ pub struct GrantRequest {
     pub all: bool,
     /// The object of the grants.
     pub object: CatalogObject,
-}
-
-/// The end of a [`GrantRequest`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct GrantAnswer {
-    /// Why the statement fails. Empty if Libra has committed it.
-    pub error: String,
-    /// Whether the error is that a REVOKE would not take the right away.
-    pub is_not_revoked: bool,
-    /// The rows of the statement's result.
-    pub warnings: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct AnswerToRequest<'a> {
-    id: &'a str,
-    #[serde(flatten)]
-    answer: &'a GrantAnswer,
 }
 
 /// What Spark's catalog knows about a table, view, schema or catalog.
@@ -238,7 +183,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn catalog_id(&self) -> Result<Option<String>, SparkError> {
-        self.ask(CATALOG_ID_KEY.to_owned()).await
+        self.call_plugin(Call::CatalogId, CALL_LIMIT).await
     }
 
     /// Why Spark cannot use its remote metastore; empty if it can. `None` if it has no such metastore, or no plug-in.
@@ -246,8 +191,8 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn metastore_problem(&self) -> Result<Option<String>, SparkError> {
-        let answer = self.ask(METASTORE_KEY.to_owned());
-        Ok(answer.await?.flatten())
+        let problem = self.call_plugin(Call::MetastoreProblem, CALL_LIMIT).await?;
+        Ok(problem.flatten())
     }
 
     /// The names of all views, by owner. The plug-in reads all catalogs for that. `None` without a plug-in.
@@ -258,7 +203,7 @@ impl Client {
         &self,
         limit: Duration,
     ) -> Result<Option<BTreeMap<String, Vec<String>>>, SparkError> {
-        self.ask_within(limit, VIEW_OWNERS_KEY.to_owned()).await
+        self.call_plugin(Call::ViewsByOwner, limit).await
     }
 
     /// The version of Spark. `None` without a plug-in.
@@ -266,7 +211,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn spark_version(&self) -> Result<Option<String>, SparkError> {
-        self.ask(SPARK_VERSION_KEY.to_owned()).await
+        self.call_plugin(Call::SparkVersion, CALL_LIMIT).await
     }
 
     /// The cores of the server. `None` without a plug-in.
@@ -274,7 +219,7 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn cores(&self) -> Result<Option<Cores>, SparkError> {
-        self.ask(CORES_KEY.to_owned()).await
+        self.call_plugin(Call::Cores, CALL_LIMIT).await
     }
 
     /// Gives the plug-in the answer to its last report, and waits up to 2 s for its next one. `None` without a plug-in.
@@ -285,8 +230,8 @@ impl Client {
         &self,
         answer: &LockAnswer,
     ) -> Result<Option<LockReport>, SparkError> {
-        let report = self.set_in_plugin(LOCKS_KEY, json!(answer).to_string(), 2 * CALL_LIMIT);
-        report.await?.map(|report| self.read(&report)).transpose()
+        self.call_plugin(Call::ExchangeLocks(answer), 2 * CALL_LIMIT)
+            .await
     }
 
     /// Which promises hold on this server. `None` without a plug-in.
@@ -294,60 +239,36 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn promises(&self) -> Result<Option<Vec<PromiseReport>>, SparkError> {
-        self.ask(PROMISES_KEY.to_owned()).await
+        self.call_plugin(Call::Promises, CALL_LIMIT).await
     }
 
     /// What the plug-in knows about an operation that has failed or was interrupted; `None` if nothing. Afterwards the
     /// plug-in refuses the operation's first commit.
     pub(crate) async fn stopped_write(
         &self,
-        session_id: &str,
-        operation_id: &str,
+        session: &str,
+        operation: &str,
     ) -> Result<Option<StoppedWrite>, SparkError> {
-        let key = format!("{STOPPED_WRITE_KEY}{session_id}/{operation_id}");
-        let write = self.ask(key).await?;
-        Ok(write.flatten())
+        let call = Call::StoppedWrite(OperationKey { session, operation });
+        Ok(self.call_plugin(call, CALL_LIMIT).await?.flatten())
     }
 
     /// The result key of a query that has sent its last response, or why it has none.
-    pub(super) async fn reuse_report(&self, session_id: &str, operation_id: &str) -> ReuseReport {
-        let key = format!("{REUSE_KEY}{session_id}/{operation_id}");
-        match self.ask_within(REUSE_LIMIT, key).await {
+    pub(super) async fn reuse_report(&self, session: &str, operation: &str) -> ReuseReport {
+        let call = Call::ReuseReport(OperationKey { session, operation });
+        match self.call_plugin(call, REUSE_LIMIT).await {
             Ok(Some(Some(report))) => report,
             Ok(None) => ReuseReport::refused("Spark has no plug-in of Libra"),
             Ok(Some(None)) | Err(_) => ReuseReport::refused("Spark did not report its key"),
         }
     }
 
-    async fn ask<T: DeserializeOwned>(&self, key: String) -> Result<Option<T>, SparkError> {
-        self.ask_within(CALL_LIMIT, key).await
-    }
-
-    async fn ask_within<T: DeserializeOwned>(
-        &self,
-        limit: Duration,
-        key: String,
-    ) -> Result<Option<T>, SparkError> {
-        let get = GetOption { keys: vec![key] };
-        let answer = self.call_plugin(OpType::GetOption(get), limit).await?;
-        answer.map(|answer| self.read(&answer)).transpose()
-    }
-
-    /// Parses an answer of the plug-in.
-    pub(super) fn read<T: DeserializeOwned>(&self, answer: &str) -> Result<T, SparkError> {
-        serde_json::from_str(answer).map_err(|error| {
-            let what = self.at_endpoint("an answer of the plug-in");
-            SparkError::unreadable(&format!("{what}: {error}"))
-        })
-    }
-
     /// Whether Spark may still run tasks of an operation. Generated code can ignore an interrupt, so tasks can run for
     /// minutes after their operation has ended. Also true if Spark does not answer. False if Spark has no plug-in.
     pub(super) async fn may_have_tasks(&self, operation_id: &str) -> bool {
-        match self.ask_plugin(TASKS_KEY.to_owned()).await {
-            Ok(answer) => answer
-                .and_then(|answer| self.read::<BTreeMap<String, u64>>(&answer).ok())
-                .is_some_and(|tasks| tasks.contains_key(operation_id)),
+        let tasks = self.call_plugin::<BTreeMap<String, u64>>(Call::RunningTasks, CALL_LIMIT);
+        match tasks.await {
+            Ok(tasks) => tasks.is_some_and(|tasks| tasks.contains_key(operation_id)),
             Err(error) => matches!(
                 error.kind,
                 SparkErrorKind::Refused | SparkErrorKind::Unreachable
@@ -361,20 +282,18 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn operations(&self, since: u64) -> Result<Option<Operations>, SparkError> {
-        let key = match since {
-            0 => OPERATIONS_KEY.to_owned(),
-            since => format!("{OPERATIONS_KEY}/{since}"),
-        };
-        let answer = self.ask_plugin(key).await?;
-        answer.map(|answer| self.read(&answer)).transpose()
+        self.call_plugin(Call::Operations(since), CALL_LIMIT).await
     }
 
-    /// An operation's plans and the stages that compute them, as JSON. `None` without a plug-in.
+    /// An operation's plans and the stages that compute them. `None` without a plug-in.
     ///
     /// # Errors
     /// When Spark gives no answer in time.
-    pub async fn profile(&self, operation_id: &str) -> Result<Option<String>, SparkError> {
-        self.ask_plugin(format!("{PROFILE_KEY}{operation_id}"))
+    pub async fn profile<T: DeserializeOwned>(
+        &self,
+        operation_id: &str,
+    ) -> Result<Option<T>, SparkError> {
+        self.call_plugin(Call::Profile(operation_id), CALL_LIMIT)
             .await
     }
 
@@ -383,16 +302,15 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time, or has no plug-in.
     pub async fn grant_request(&self) -> Result<Option<GrantRequest>, SparkError> {
-        let answer = self.ask_plugin(GRANT_REQUESTS_KEY.to_owned()).await?;
-        let no_plugin = || SparkError::unreadable(&self.at_endpoint("the plug-in is missing"));
-        let answer = answer.ok_or_else(no_plugin)?;
-        (!answer.is_empty()).then(|| self.read(&answer)).transpose()
+        let request = self.call_plugin(Call::NextGrantRequest, CALL_LIMIT).await?;
+        request.ok_or_else(|| SparkError::unreadable(&self.at_endpoint("the plug-in is missing")))
     }
 
     /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
     pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
-        let key = format!("{OBJECT_KEY}{}", json!(grant));
-        self.ask(key).await.ok()?
+        self.call_plugin(Call::CatalogObject(grant), CALL_LIMIT)
+            .await
+            .ok()?
     }
 
     /// What a user owns. `None` without a plug-in.
@@ -400,14 +318,15 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn owned_objects(&self, user: &str) -> Result<Option<OwnedObjects>, SparkError> {
-        self.ask_within(OWNED_LIMIT, format!("{OWNED_KEY}{user}"))
+        self.call_plugin(Call::OwnedObjects(user), OWNED_LIMIT)
             .await
     }
 
     /// The rights that requests have lacked since the last call. `None` if Spark has no plug-in that tells them in time.
     pub async fn take_missing_rights(&self) -> Option<Vec<GrantMessage>> {
-        let key = MISSING_RIGHTS_KEY.to_owned();
-        self.ask(key).await.ok()?
+        self.call_plugin(Call::TakeMissingRights, CALL_LIMIT)
+            .await
+            .ok()?
     }
 
     /// Ends a GRANT or REVOKE statement.
@@ -415,10 +334,8 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time.
     pub async fn answer_grant(&self, id: &str, answer: &GrantAnswer) -> Result<(), SparkError> {
-        let answer = json!(AnswerToRequest { id, answer });
-        self.set_in_plugin(GRANT_ANSWER_KEY, answer.to_string(), CALL_LIMIT)
-            .await
-            .map(drop)
+        let call = Call::AnswerGrant { id, answer };
+        self.call_plugin::<()>(call, CALL_LIMIT).await.map(drop)
     }
 
     /// The state that the plug-in must have. `None` if the endpoint was made without such a state.
@@ -431,31 +348,11 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
-        // An error is impossible, because the state consists only of texts and numbers.
-        let state = serde_json::to_string(state).unwrap_or_default();
-        let revision = self.set_in_plugin(STATE_KEY, state, CALL_LIMIT).await?;
+        let revision: Option<String> = self.call_plugin(Call::PushState(state), CALL_LIMIT).await?;
         if revision.is_some() {
             self.note_plugin();
         }
         Ok(())
-    }
-
-    /// Returns the answer of the plug-in. `None` without a plug-in.
-    pub(super) async fn set_in_plugin(
-        &self,
-        key: &str,
-        value: String,
-        limit: Duration,
-    ) -> Result<Option<String>, SparkError> {
-        let pair = KeyValue {
-            key: key.to_owned(),
-            value: Some(value),
-        };
-        let set = Set {
-            pairs: vec![pair],
-            silent: None,
-        };
-        self.call_plugin(OpType::Set(set), limit).await
     }
 
     /// Fails if the sender's rights must be checked but Spark has no plug-in to check them.
@@ -534,46 +431,6 @@ impl Client {
             "Libra's plug-in in Spark does not take the present pools, so the statement did not run; see Spark's log",
         ))
     }
-
-    /// What the plug-in answers for a key. `None` without a plug-in.
-    pub(super) async fn ask_plugin(&self, key: String) -> Result<Option<String>, SparkError> {
-        self.ask_plugin_within(key, CALL_LIMIT).await
-    }
-
-    pub(super) async fn ask_plugin_within(
-        &self,
-        key: String,
-        limit: Duration,
-    ) -> Result<Option<String>, SparkError> {
-        let get = GetOption { keys: vec![key] };
-        self.call_plugin(OpType::GetOption(get), limit).await
-    }
-
-    async fn call_plugin(
-        &self,
-        what: OpType,
-        limit: Duration,
-    ) -> Result<Option<String>, SparkError> {
-        let message = ConfigRequest {
-            session_id: PROBE_SESSION.to_owned(),
-            user_context: user_context(self.endpoint().user_id()),
-            client_type: Some(self.client_type()),
-            operation: Some(Operation {
-                op_type: Some(what),
-            }),
-            ..ConfigRequest::default()
-        };
-        let call = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
-            let headers = request.metadata_mut();
-            headers.insert(CALL_HEADER, MetadataValue::from(PLUGIN_PROTOCOL));
-            rpc.config(request).await
-        };
-        let answer = self.unary("Config", limit, message, call).await;
-        let answer = answer.map_err(|status| {
-            SparkError::of(&self.at_endpoint("a call to the plug-in"), &status)
-        })?;
-        Ok(answer.pairs.into_iter().find_map(|pair| pair.value))
-    }
 }
 
 fn state_headers(state: Option<&PushedState>) -> HeaderMap {
@@ -606,13 +463,15 @@ fn is_behind(status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use libra_proto::admin::SchedulingMode;
-    use serde_json::{Value, from_slice, from_value};
+    use libra_proto::types::PLUGIN_PROTOCOL;
+    use serde_json::{Value, from_slice, from_value, json};
     use tonic::metadata::MetadataMap;
 
     use super::super::conf::DEFAULTS_HEADER;
+    use super::super::plugin_protocol::{CALL_HEADER, CALL_KEY, RESULT_KEY};
     use super::super::pushed_state::{CALLER_HEADER, PushedPool, PushedRights, Revision};
     use super::super::session::{CANCEL_JOBS_HEADER, POOL_HEADER, USER_HEADER};
-    use super::super::session_state as session;
+    use super::super::session_messages as session;
     use super::*;
 
     /// The plug-in's tests read the same files.
@@ -630,8 +489,7 @@ mod tests {
     fn names_and_messages_are_as_in_the_examples() {
         let names = json!({
             "protocol": PLUGIN_PROTOCOL,
-            "keys": [STATE_KEY, OPERATIONS_KEY, TASKS_KEY, PROFILE_KEY, GRANT_REQUESTS_KEY, GRANT_ANSWER_KEY, OBJECT_KEY,
-                MISSING_RIGHTS_KEY, session::OPEN_KEY, session::CHANGES_KEY, LOCKS_KEY, PROMISES_KEY, STOPPED_WRITE_KEY, REUSE_KEY, CATALOG_ID_KEY, CORES_KEY, OWNED_KEY, VIEW_OWNERS_KEY, METASTORE_KEY, SPARK_VERSION_KEY],
+            "keys": [CALL_KEY, RESULT_KEY],
             "headers": [CALL_HEADER, REVISION_HEADER, BEHIND_TRAILER, POOL_HEADER, USER_HEADER, CALLER_HEADER,
                 CANCEL_JOBS_HEADER, DEFAULTS_HEADER, REGISTRY_HEADER, REUSE_HEADER],
         });
@@ -647,20 +505,57 @@ mod tests {
         check::<Operations>("operations");
         check::<GrantRequest>("grant-request");
         check::<session::Open>("session-open");
-        check::<session::NotRestored>("session-not-restored");
+        check::<session::Opened>("session-opened");
         check::<session::ChangesRequest>("session-changes-request");
         check::<session::Changes>("session-changes");
-        let (id, answer) = ("request-1", &from_value(example("grant-answer")).unwrap());
-        assert_eq!(
-            json!(AnswerToRequest { id, answer }),
-            example("grant-answer")
-        );
     }
 
     #[test]
-    fn state_and_caller_are_as_in_the_examples() {
-        let (rights, groups) = (&example("state")["rights"], ["analysts".to_owned()]);
-        let state = PushedState {
+    fn calls_are_as_in_the_examples() {
+        fn read<T: DeserializeOwned>(name: &str) -> T {
+            from_value(example(name)).unwrap()
+        }
+        let (id, answer) = ("request-1", &read("grant-answer"));
+        let grant = &read::<GrantRequest>("grant-request").grants[0];
+        let key = OperationKey {
+            session: "session-1",
+            operation: "operation-1",
+        };
+        assert_eq!(json!(Call::StoppedWrite(key)), example("call"));
+        assert_eq!(json!(key), example("operation-key"));
+        assert_eq!(
+            json!(Call::AnswerGrant { id, answer })["argument"],
+            example("grant-answer")
+        );
+        let names = [
+            Call::SparkVersion,
+            Call::CatalogId,
+            Call::MetastoreProblem,
+            Call::Cores,
+            Call::Promises,
+            Call::PushState(&example_state()),
+            Call::ExchangeLocks(&read("lock-answer")),
+            Call::Operations(0),
+            Call::RunningTasks,
+            Call::Profile(""),
+            Call::StoppedWrite(key),
+            Call::ReuseReport(key),
+            Call::NextGrantRequest,
+            Call::AnswerGrant { id, answer },
+            Call::CatalogObject(grant),
+            Call::OwnedObjects(""),
+            Call::ViewsByOwner,
+            Call::TakeMissingRights,
+            Call::OpenSession(&read("session-open")),
+            Call::SessionChanges(&read("session-changes-request")),
+        ]
+        .map(|call| json!(call)["call"].take());
+        assert_eq!(json!(names), example("calls"));
+    }
+
+    fn example_state() -> PushedState {
+        let rights = &example("state")["rights"];
+        PushedState {
             registry_id: None,
             revision: Revision {
                 clock_ms: 1_767_225_600_042,
@@ -678,12 +573,17 @@ mod tests {
                 mode: "ON",
                 grants: from_value(rights["grants"].clone()).unwrap(),
                 users: from_value(rights["users"].clone()).unwrap(),
-                groups: groups.clone().into(),
+                groups: ["analysts".to_owned()].into(),
             },
-        };
+        }
+    }
+
+    #[test]
+    fn state_and_caller_are_as_in_the_examples() {
+        let state = example_state();
         assert_eq!(json!(state), example("state"));
         let header = state.caller_header(&StatementAccess {
-            groups: groups.into(),
+            groups: ["analysts".to_owned()].into(),
             is_admin: true,
             is_reader: true,
             runs_again: true,

@@ -8,15 +8,12 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{ErrorClass, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::error::{SparkError, SparkErrorKind};
+use super::plugin_protocol::Call;
 use super::session::SparkSession;
+use super::session_messages::{Changes, ChangesRequest, ObjectMessage, Open, Opened};
 
-/// A [`ChangesRequest`] follows, as JSON.
-pub(super) const CHANGES_KEY: &str = "libra.session/";
-pub(super) const OPEN_KEY: &str = "libra.session";
 /// How long it may take to restore a session. Spark analyses each view of a DataFrame again.
 const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 /// How long the plug-in may take to report changes; then the statement fails. It stores uploads and keys in this call,
@@ -24,62 +21,6 @@ const RESTORE_LIMIT: Duration = Duration::from_secs(60);
 const CHANGES_LIMIT: Duration = Duration::from_secs(60);
 /// The same for a move. The session's calls are refused meanwhile, and a failed move is tried again.
 const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
-
-/// An object of a session, as the plug-in writes it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct ObjectMessage {
-    number: u64,
-    kind: String,
-    name: String,
-    value: String,
-    call: bool,
-}
-
-/// Asks the plug-in to restore a session, and to record its changes from then on.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Open {
-    user: String,
-    session: String,
-    act_as: String,
-    is_clone: bool,
-    last: u64,
-    entries: Vec<ObjectMessage>,
-}
-
-impl Open {
-    /// The request for a session without any state.
-    pub(super) fn empty(user: &str, session: &str) -> Self {
-        Self {
-            user: user.to_owned(),
-            session: session.to_owned(),
-            ..Self::default()
-        }
-    }
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ChangesRequest {
-    user: String,
-    session: String,
-    since: u64,
-    hand_over: Option<bool>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Changes {
-    last: u64,
-    kept: Vec<u64>,
-    entries: Vec<ObjectMessage>,
-}
-
-/// An object that could not be restored.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct NotRestored {
-    what: String,
-    why: String,
-}
 
 impl SparkSession {
     /// Restores the state that the session had in another Spark session. From then on, the plug-in records changes.
@@ -96,22 +37,21 @@ impl SparkSession {
         is_clone: bool,
     ) -> Result<Option<String>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
-        let request = json!(Open {
+        let request = Open {
             act_as: user.to_owned(),
             is_clone,
             last: state.map_or(0, |state| state.last),
             entries: objects.map(message_of).collect(),
             ..Open::empty(self.user_id(), &self.session_id())
-        });
-        let client = self.client();
-        let answer = client.set_in_plugin(OPEN_KEY, request.to_string(), RESTORE_LIMIT);
-        let answer = answer.await?;
-        if answer.as_deref() == Some("") {
-            return Err(self.is_gone());
-        }
-        let failed = answer.and_then(|answer| client.read::<Vec<NotRestored>>(&answer).ok());
-        let Some(failed) = failed else {
-            return Ok(None);
+        };
+        let call = Call::OpenSession(&request);
+        let opened = self
+            .client()
+            .call_plugin::<Option<Opened>>(call, RESTORE_LIMIT);
+        let failed = match opened.await? {
+            Some(Some(opened)) if opened.is_tracked => opened.not_restored,
+            Some(None) => return Err(self.is_gone()),
+            Some(Some(_)) | None => return Ok(None),
         };
         if state.is_some_and(|state| state.too_large) {
             return Ok(Some("its state was too large to keep".to_owned()));
@@ -153,19 +93,16 @@ impl SparkSession {
     ) -> Result<SessionStateChange, SparkError> {
         let since = known.filter(|known| !known.too_large);
         let since = since.map_or(0, |known| known.last);
-        let request = json!(ChangesRequest {
+        let request = ChangesRequest {
             user: self.user_id().to_owned(),
             session: self.session_id(),
             since,
             hand_over,
-        });
+        };
         let limit = hand_over.map_or(CHANGES_LIMIT, |_| HAND_OVER_LIMIT);
-        let answer = self
-            .client()
-            .ask_plugin_within(format!("{CHANGES_KEY}{request}"), limit);
-        let answer = answer.await?.filter(|answer| !answer.is_empty());
-        let answer = answer.ok_or_else(|| self.is_gone())?;
-        let changes: Changes = self.client().read(&answer)?;
+        let call = Call::SessionChanges(&request);
+        let changes = self.client().call_plugin(call, limit).await?;
+        let changes: Changes = changes.flatten().ok_or_else(|| self.is_gone())?;
         let mut change = SessionStateChange {
             spark_session_id: self.session_id(),
             since,

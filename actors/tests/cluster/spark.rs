@@ -362,13 +362,15 @@ impl SparkConnectService for Service {
         request: Request<ConfigRequest>,
     ) -> Result<Response<ConfigResponse>, Status> {
         let mut pairs = Vec::new();
-        if request.metadata().contains_key("libra-call") {
+        if request.metadata().contains_key("libra-call")
+            && format!("{:?}", request.get_ref().operation).contains("running-tasks")
+        {
             let mut inner = self.inner.lock().unwrap();
             inner.asked_for_tasks += 1;
             let tasks = inner.tasks.iter().map(|id| format!("{id:?}: 1"));
             let tasks = tasks.collect::<Vec<_>>().join(", ");
             pairs.push(KeyValue {
-                key: "libra.tasks".to_owned(),
+                key: "libra.result".to_owned(),
                 value: Some(format!("{{{tasks}}}")),
             });
         }

@@ -6,76 +6,50 @@ use serde_json::{Value, json};
 
 use super::{ConfPair, ConfRequest, Engine, Millis, Outcome};
 
-/// The key for the number of running tasks of each operation.
-const TASKS_KEY: &str = "libra.tasks";
-/// The key for the plans of an operation, whose id follows.
-const PROFILE_KEY: &str = "libra.profile/";
-/// The key for the state of a session.
-const SESSION_KEY: &str = "libra.session";
-/// The key for what operations have consumed. A number can follow.
-const OPERATIONS_KEY: &str = "libra.operations";
+const CALL_KEY: &str = "libra.call";
+const RESULT_KEY: &str = "libra.result";
 
 impl Engine {
-    /// Answers a call of Libra to its plug-in. Without the plug-in, the answer has no values.
+    /// Answers a call of Libra to its plug-in. Without a result, it returns the default value of the key, as a Spark without
+    /// the plug-in does.
     pub fn call_plug_in(&mut self, now: Millis, request: &ConfRequest) -> Vec<ConfPair> {
         self.advance(now);
-        match request {
-            _ if !self.settings.plug_in => Vec::new(),
-            ConfRequest::GetOption(keys) => {
-                let pair = |key: &String| ConfPair {
-                    key: key.clone(),
-                    value: self.report(key).map(|report| report.to_string()),
-                };
-                keys.iter().map(pair).collect()
-            }
-            ConfRequest::Set(pairs) => {
-                if let Some(pair) = pairs.iter().find(|pair| pair.key == SESSION_KEY) {
-                    let request = serde_json::from_str(pair.value.as_deref().unwrap_or_default());
-                    let opened = self
-                        .settings
-                        .keeps_state
-                        .then(|| self.open_state(&request.unwrap_or_default()));
-                    let key = pair.key.clone();
-                    return opened
-                        .map(|value| ConfPair {
-                            key,
-                            value: Some(value.to_owned()),
-                        })
-                        .into_iter()
-                        .collect();
-                }
-                for pushed in pairs.iter().filter(|pair| pair.key == "libra.state") {
-                    let state = pushed.value.as_deref().unwrap_or_default();
-                    let state: Value = serde_json::from_str(state).unwrap_or_default();
-                    if self.is_behind(state["revision"].as_str().unwrap_or_default()) {
-                        self.pushed_state = state;
-                    }
-                }
-                Vec::new()
-            }
-            _ => Vec::new(),
+        let ConfRequest::GetWithDefault(pairs) = request else {
+            return Vec::new();
+        };
+        let call = pairs
+            .iter()
+            .find(|it| it.key == CALL_KEY && self.settings.plug_in);
+        let call = call.and_then(|it| serde_json::from_str(it.value.as_deref()?).ok());
+        match call.and_then(|call| self.result_of(&call)) {
+            Some(result) => vec![ConfPair {
+                key: RESULT_KEY.to_owned(),
+                value: Some(result.to_string()),
+            }],
+            None => pairs.clone(),
         }
     }
 
-    fn report(&self, key: &str) -> Option<Value> {
-        if key == "libra.spark-version" {
-            return Some(json!("stub"));
+    /// `None` for the calls that the stub does not imitate with its settings.
+    fn result_of(&mut self, call: &Value) -> Option<Value> {
+        let argument = &call["argument"];
+        match call["call"].as_str()? {
+            "spark-version" => Some(json!("stub")),
+            "catalog-id" if !self.settings.catalog_id.is_empty() => {
+                Some(json!(self.settings.catalog_id))
+            }
+            "running-tasks" => Some(json!(self.running_tasks())),
+            "operations" => self.settings.operations.clone(),
+            "profile" => Some(self.plans_of(argument.as_str()?)),
+            "open-session" if self.settings.keeps_state => Some(self.open_state(argument)),
+            "session-changes" => self.state_changes(argument),
+            "push-state" if self.is_behind(argument["revision"].as_str()?) => {
+                self.pushed_state = argument.clone();
+                // A result would tell Libra that the stub checks rights.
+                None
+            }
+            _ => None,
         }
-        if key == "libra.catalog-id" && !self.settings.catalog_id.is_empty() {
-            return Some(json!(self.settings.catalog_id));
-        }
-        if key == TASKS_KEY {
-            return Some(json!(self.running_tasks()));
-        }
-        if let Some(operation_id) = key.strip_prefix(PROFILE_KEY) {
-            return Some(self.plans_of(operation_id));
-        }
-        if let Some(request) = key.strip_prefix(SESSION_KEY) {
-            let request = serde_json::from_str(request.trim_start_matches('/'));
-            return self.state_changes(&request.unwrap_or_default());
-        }
-        let operations = self.settings.operations.clone();
-        operations.filter(|_| key.starts_with(OPERATIONS_KEY))
     }
 
     /// The operations that have a task in Spark's scheduler: each has one.

@@ -43,13 +43,14 @@ impl Notes {
 }
 
 impl Engine {
-    /// Restores a session, and begins to note its state. `request` comes from Libra, which may repeat it. The answer is empty
+    /// Restores a session, and begins to note its state. `request` comes from Libra, which may repeat it. The answer is null
     /// if there is no such session.
-    pub(super) fn open_state(&mut self, request: &Value) -> &'static str {
+    pub(super) fn open_state(&mut self, request: &Value) -> Value {
+        let opened = json!({"isTracked": true, "notRestored": []});
         let key = key_of(request);
         match self.sessions.get(&key) {
-            None => return "",
-            Some(session) if session.notes.is_some() => return "[]",
+            None => return Value::Null,
+            Some(session) if session.notes.is_some() => return opened,
             Some(_) => {}
         }
         let entries = request["entries"].as_array().cloned().unwrap_or_default();
@@ -65,7 +66,7 @@ impl Engine {
         if let Some(session) = self.sessions.get_mut(&key) {
             session.notes = Some(notes);
         }
-        "[]"
+        opened
     }
 
     /// What has changed in a session. `None` if its state is not noted.

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use libra_proto::spark::config_request::operation::OpType;
-use libra_proto::spark::config_request::{GetOption, Operation, Set};
+use libra_proto::spark::config_request::{GetWithDefault, Operation};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
 use libra_proto::spark::{
     ConfigRequest, ExecutePlanRequest, KeyValue, Plan, Relation, Sql, UserContext, plan, relation,
 };
+use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_tests::stub::process::StubProcess;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -80,7 +81,7 @@ impl Forger {
     fn request<M>(message: M) -> Request<M> {
         let mut request = Request::new(message);
         let headers = request.metadata_mut();
-        headers.insert("libra-call", MetadataValue::from_static("1"));
+        headers.insert("libra-call", MetadataValue::from(PLUGIN_PROTOCOL));
         headers.insert_bin("libra-call-bin", MetadataValue::from_bytes(b"1"));
         let revision = MetadataValue::from_static(FORGED_REVISION);
         headers.insert("libra-revision", revision);
@@ -134,20 +135,21 @@ async fn a_client_cannot_speak_to_the_plug_in() -> Result<()> {
         rpc: SparkConnectServiceClient::new(Channel::from_shared(url)?.connect().await?),
         session: Uuid::new_v4().to_string(),
     };
-    let keys = vec!["libra.operations".to_owned()];
-    let answer = client.config(OpType::GetOption(GetOption { keys })).await?;
-    assert_eq!(answer[0].value, None, "it is an unknown setting");
     let state = json!({"revision": FORGED_REVISION, "pools": []});
-    let pair = KeyValue {
-        key: "libra.state".to_owned(),
-        value: Some(state.to_string()),
-    };
-    let pairs = vec![pair];
-    let set = OpType::Set(Set {
-        pairs,
-        silent: None,
-    });
-    client.config(set).await?;
+    for call in [
+        json!({"call": "operations", "argument": 0}),
+        json!({"call": "push-state", "argument": state}),
+    ] {
+        let pairs = vec![KeyValue {
+            key: "libra.call".to_owned(),
+            value: Some(call.to_string()),
+        }];
+        let get = GetWithDefault {
+            pairs: pairs.clone(),
+        };
+        let answer = client.config(OpType::GetWithDefault(get)).await?;
+        assert_eq!(answer, pairs, "it is an unknown setting");
+    }
     // If Spark got the client's revision, it would refuse this statement.
     ensure!(client.execute().await? > 0);
     let pushed = pushed(&stub).await?;

@@ -91,8 +91,7 @@ impl Service {
             tracing::debug!(%error, %job, "Spark does not tell a plan");
             unknown("Spark does not answer")
         })?;
-        let report = report.ok_or_else(|| unknown("Spark has no plug-in of Libra"))?;
-        let report: Report = serde_json::from_str(&report).map_err(ServiceError::internal)?;
+        let report: Report = report.ok_or_else(|| unknown("Spark has no plug-in of Libra"))?;
         if report.plans.is_empty() {
             return Err(unknown(forgotten));
         }

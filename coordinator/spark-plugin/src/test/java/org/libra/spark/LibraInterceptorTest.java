@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import org.libra.spark.protocol.CallRequest;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.io.IOException;
@@ -41,25 +42,31 @@ class LibraInterceptorTest {
 
   @Test
   void aCoordinatorWithAnotherProtocolVersionIsRefused() {
-    assertEquals("[]", ask("2", Protocol.MISSING_RIGHTS_KEY).get(0));
+    assertEquals("[]", ask("2", "take-missing-rights").get(0));
     assertEquals(
         List.of(
             "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 2, but the coordinator speaks"
                 + " protocol 3: start Spark with the plug-in of the coordinator's release."),
-        ask("3", Protocol.MISSING_RIGHTS_KEY));
+        ask("3", "take-missing-rights"));
+  }
+
+  @Test
+  void anUnknownCallAndAMissingArgumentAreRefusedByName() {
+    assertEquals(List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("2", "other"));
+    assertEquals(List.of("java.io.IOException: expected OperationKey, but got null"), ask("2", "reuse-report"));
   }
 
   /**
-   * Reads keys as a coordinator with this protocol version does. Returns the values, and then why
+   * Makes a call as a coordinator with this protocol version does. Returns the result, and then why
    * the call was closed.
    */
-  private static List<String> ask(String version, String... keys) {
+  private static List<String> ask(String version, String call) {
     OperationTracker.takeMissingRights();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
     headers.put(CoordinatorCallHandler.PLUGIN_CALL_HEADER, version);
     ConfigRequest.Builder request = ConfigRequest.newBuilder();
-    request.getOperationBuilder().getGetOptionBuilder().addAllKeys(List.of(keys));
+    request.getOperationBuilder().getGetWithDefaultBuilder().addPairsBuilder().setKey(Protocol.CALL_KEY).setValue(Json.write(new CallRequest(call, null)));
     ServerCall.Listener<Object> listener =
         new LibraInterceptor().interceptCall(new Call(events), headers, null);
     listener.onMessage(request.build());

@@ -1,5 +1,6 @@
 package org.libra.spark.protocol;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
@@ -38,7 +39,15 @@ public final class Json {
    * @throws IOException if the text is not such a message. The error says which field is invalid
    */
   public static <T> T read(String text, Class<T> type) throws IOException {
-    T message = MAPPER.readValue(text, type);
+    return required(MAPPER.readValue(text, type), type);
+  }
+
+  /** Like {@link #read(String, Class)}, for a part of a parsed message. */
+  public static <T> T read(JsonNode tree, Class<T> type) throws IOException {
+    return required(MAPPER.treeToValue(tree, type), type);
+  }
+
+  private static <T> T required(T message, Class<T> type) throws IOException {
     if (message == null) {
       throw new IOException("expected " + type.getSimpleName() + ", but got null");
     }

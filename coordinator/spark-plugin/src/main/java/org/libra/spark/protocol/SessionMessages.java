@@ -26,6 +26,13 @@ public final class SessionMessages {
       @JsonProperty("last") long lastChangeNumber,
       List<Entry> entries) {}
 
+  /**
+   * The answer to a {@link RestoreRequest}.
+   *
+   * @param isTracked false if the state of the session cannot be recorded
+   */
+  public record RestoreResult(boolean isTracked, List<RestoreFailure> notRestored) {}
+
   /** An object that could not be restored, with the reason. */
   public record RestoreFailure(
       @JsonProperty("what") String objectName, @JsonProperty("why") String reason) {}

@@ -1,5 +1,7 @@
 package org.libra.spark.session;
 
+import org.libra.spark.protocol.SessionMessages.RestoreResult;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
@@ -71,24 +73,23 @@ public final class SessionStates {
    * Restores the state that a session had on another server, and records its changes from then on.
    * A repeated call does not restore the session again, so Libra can safely retry.
    *
-   * @return a JSON list of the objects that could not be restored; {@code ""} if there is no such
-   *     session; {@code "null"} if the session's state cannot be recorded
+   * @return null if there is no such session
    */
-  public static String restoreAndTrack(SessionMessages.RestoreRequest request) {
+  public static RestoreResult restoreAndTrack(SessionMessages.RestoreRequest request) {
     SessionHolder holder = holder(request.user(), request.session());
     if (holder == null) {
-      return "";
+      return null;
     }
     STATES
         .keySet()
         .removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
     HANDED_OVER.keySet().retainAll(STATES.values());
     try {
-      return Json.write(STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
+      return new RestoreResult(true, STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
     } catch (RuntimeException error) {
       STATES.remove(holder);
       LOG.error("the state of a session is not kept", error);
-      return "null";
+      return new RestoreResult(false, List.of());
     }
   }
 
@@ -96,19 +97,19 @@ public final class SessionStates {
    * Returns what has changed in a session. If the request announces a move to another server, this
    * server starts refusing the session's calls.
    *
-   * @return {@link SessionMessages.Changes} as JSON; an empty string if there is no such session
+   * @return null if there is no such session
    */
-  public static String changesAsJson(SessionMessages.ChangesRequest request) {
+  public static SessionMessages.Changes changes(SessionMessages.ChangesRequest request) {
     SessionState state = state(request.user(), request.session());
     if (state == null) {
-      return "";
+      return null;
     }
     if (Boolean.TRUE.equals(request.movingToOtherServer())) {
       HANDED_OVER.put(state, System.nanoTime());
     } else if (request.movingToOtherServer() != null) {
       HANDED_OVER.remove(state);
     }
-    return Json.write(state.changes(request.lastKnownChange()));
+    return state.changes(request.lastKnownChange());
   }
 
   /**

@@ -1,5 +1,7 @@
 package org.libra.spark.protocol;
 
+import org.libra.spark.calls.CoordinatorCalls;
+import java.util.Set;
 import static java.util.Map.entry;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -48,7 +50,9 @@ class ProtocolTest {
           entry("profile", ProfileReport.class),
           entry("session-changes", SessionMessages.Changes.class),
           entry("session-changes-request", SessionMessages.ChangesRequest.class),
-          entry("session-not-restored", SessionMessages.RestoreFailure.class),
+          entry("session-opened", SessionMessages.RestoreResult.class),
+entry("call", CallRequest.class),
+entry("operation-key", CallRequest.OperationKey.class),
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("reuse-request", ReuseMessages.Request.class),
           entry("reuse-report", ReuseMessages.Report.class),
@@ -68,7 +72,7 @@ class ProtocolTest {
     try (Stream<Path> files = Files.list(EXAMPLES)) {
       return files
           .map(file -> file.getFileName().toString())
-          .filter(name -> name.endsWith(".json") && !name.equals("names.json"))
+          .filter(name -> name.endsWith(".json") && !Set.of("names.json", "calls.json").contains(name))
           .map(name -> name.replace(".json", ""))
           .sorted()
           .toList();
@@ -92,28 +96,16 @@ class ProtocolTest {
   }
 
   @Test
+  void callsAreThoseOfTheExample() throws IOException {
+    String[] names = TREES.readValue(EXAMPLES.resolve("calls.json").toFile(), String[].class);
+    assertEquals(Set.of(names), CoordinatorCalls.names());
+  }
+
+  @Test
   void keysAndHeadersAreThoseOfTheExample() throws IOException {
     List<String> keys =
         List.of(
-            Protocol.POOLS_AND_RIGHTS_KEY,
-            Protocol.OPERATIONS_REPORT_KEY,
-            Protocol.RUNNING_TASKS_KEY,
-            Protocol.PROFILE_KEY_PREFIX,
-            Protocol.GRANT_REQUESTS_KEY,
-            Protocol.GRANT_ANSWER_KEY,
-            Protocol.OBJECT_INFO_KEY_PREFIX,
-            Protocol.MISSING_RIGHTS_KEY,
-            Protocol.RESTORE_SESSION_KEY,
-            Protocol.SESSION_CHANGES_KEY_PREFIX,
-            Protocol.LOCK_EXCHANGE_KEY,
-            Protocol.PROMISES_KEY,
-            Protocol.CANCELLED_WRITE_STATUS_KEY_PREFIX,
-            Protocol.REUSE_KEY_PREFIX,
-            Protocol.CATALOG_ID_KEY,
-            Protocol.CORES_KEY,
-            Protocol.OWNED_KEY_PREFIX,
-            Protocol.VIEW_OWNERS_KEY,
-            Protocol.METASTORE_KEY, Protocol.SPARK_VERSION_KEY);
+            Protocol.CALL_KEY, Protocol.RESULT_KEY);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,

@@ -76,8 +76,10 @@ class SessionStatesTest {
   }
 
   private static String sendOpen(JsonNode request) throws IOException {
-    return SessionStates.restoreAndTrack(
-        Json.read(request.toString(), SessionMessages.RestoreRequest.class));
+    SessionMessages.RestoreResult result = SessionStates.restoreAndTrack(
+        Json.read(request, SessionMessages.RestoreRequest.class));
+assertTrue(result.isTracked());
+return Json.write(result.notRestored());
   }
 
   private static SparkSession session(String id) {
@@ -124,8 +126,8 @@ class SessionStatesTest {
 
   private JsonNode changes(String session, long since) throws Exception {
     return JSON.readTree(
-        SessionStates.changesAsJson(
-            new SessionMessages.ChangesRequest("ann", session, since, null)));
+        Json.write(SessionStates.changes(
+            new SessionMessages.ChangesRequest("ann", session, since, null))));
   }
 
   /** Restores the session on the other server. */

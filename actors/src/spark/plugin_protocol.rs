@@ -1,0 +1,129 @@
+//! The envelope of all calls to Libra's plug-in in Spark. `proto/plugin` describes it, and has an example of each message.
+//!
+//! A call reads one key with Spark Connect's method `Config`, and passes its request as the default value. So a Spark
+//! without the plug-in stores nothing. The plug-in answers only if the call has a header that no client can send.
+
+use std::time::Duration;
+
+use libra_proto::spark::config_request::operation::OpType;
+use libra_proto::spark::config_request::{GetWithDefault, Operation};
+use libra_proto::spark::{ConfigRequest, KeyValue};
+use libra_proto::types::{LockAnswer, PLUGIN_PROTOCOL};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
+
+use super::client::{Client, Rpc, user_context};
+use super::error::SparkError;
+use super::pushed_state::{GrantMessage, PushedState};
+use super::session_messages::{ChangesRequest, Open};
+
+/// Id of the Spark session for calls that are about the server. All nodes use the same id, so that these calls leave
+/// only one session in Spark.
+pub(super) const PROBE_SESSION: &str = "6c696272-6100-4000-8000-70726f626500";
+/// The request header that makes the plug-in answer a call itself. Its value is [`PLUGIN_PROTOCOL`].
+pub(super) const CALL_HEADER: &str = "libra-call";
+pub(super) const CALL_KEY: &str = "libra.call";
+/// Spark itself answers with the requested key. So neither the default value nor a setting can pass for a result.
+pub(super) const RESULT_KEY: &str = "libra.result";
+
+/// A request to the plug-in. The plug-in's class `CoordinatorCalls` has a row for each variant.
+#[derive(Serialize)]
+#[serde(tag = "call", content = "argument", rename_all = "kebab-case")]
+pub(super) enum Call<'a> {
+    SparkVersion,
+    CatalogId,
+    MetastoreProblem,
+    Cores,
+    Promises,
+    PushState(&'a PushedState),
+    ExchangeLocks(&'a LockAnswer),
+    /// With the cursor of the last result, or 0.
+    Operations(u64),
+    RunningTasks,
+    /// With the id of an operation.
+    Profile(&'a str),
+    StoppedWrite(OperationKey<'a>),
+    ReuseReport(OperationKey<'a>),
+    NextGrantRequest,
+    AnswerGrant {
+        id: &'a str,
+        #[serde(flatten)]
+        answer: &'a GrantAnswer,
+    },
+    CatalogObject(&'a GrantMessage),
+    /// With the name of a user.
+    OwnedObjects(&'a str),
+    ViewsByOwner,
+    TakeMissingRights,
+    OpenSession(&'a Open),
+    SessionChanges(&'a ChangesRequest),
+}
+
+/// The ids of a Spark session and of one of its operations.
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct OperationKey<'a> {
+    pub(super) session: &'a str,
+    pub(super) operation: &'a str,
+}
+
+/// The end of a GRANT or REVOKE statement.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GrantAnswer {
+    /// Why the statement fails. Empty if Libra has committed it.
+    pub error: String,
+    /// Whether the error is that a REVOKE would not take the right away.
+    pub is_not_revoked: bool,
+    /// The rows of the statement's result.
+    pub warnings: Vec<String>,
+}
+
+impl Client {
+    /// Calls the plug-in, and returns its result. `None` if Spark has no plug-in. `limit` includes retries.
+    pub(super) async fn call_plugin<T: DeserializeOwned>(
+        &self,
+        call: Call<'_>,
+        limit: Duration,
+    ) -> Result<Option<T>, SparkError> {
+        let pairs = vec![KeyValue {
+            key: CALL_KEY.to_owned(),
+            value: Some(json!(call).to_string()),
+        }];
+        let message = ConfigRequest {
+            session_id: PROBE_SESSION.to_owned(),
+            user_context: user_context(self.endpoint().user_id()),
+            client_type: Some(self.client_type()),
+            operation: Some(Operation {
+                op_type: Some(OpType::GetWithDefault(GetWithDefault { pairs })),
+            }),
+            ..ConfigRequest::default()
+        };
+        let result = self.send_to_plugin(message, limit).await?;
+        let result = result.map(|json| serde_json::from_str(&json)).transpose();
+        result.map_err(|error| {
+            let what = self.at_endpoint("an answer of the plug-in");
+            SparkError::unreadable(&format!("{what}: {error}"))
+        })
+    }
+
+    async fn send_to_plugin(
+        &self,
+        message: ConfigRequest,
+        limit: Duration,
+    ) -> Result<Option<String>, SparkError> {
+        let send = |mut rpc: Rpc, mut request: Request<ConfigRequest>| async move {
+            let headers = request.metadata_mut();
+            headers.insert(CALL_HEADER, MetadataValue::from(PLUGIN_PROTOCOL));
+            rpc.config(request).await
+        };
+        let response = self.unary("Config", limit, message, send).await;
+        let response = response.map_err(|status| {
+            SparkError::of(&self.at_endpoint("a call to the plug-in"), &status)
+        })?;
+        let result = response.pairs.into_iter().find(|it| it.key == RESULT_KEY);
+        Ok(result.and_then(|it| it.value))
+    }
+}

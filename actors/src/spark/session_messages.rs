@@ -1,0 +1,68 @@
+//! The messages with which Libra's plug-in in Spark reports and restores the state of a session.
+
+use serde::{Deserialize, Serialize};
+
+/// An object of a session, as the plug-in writes it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ObjectMessage {
+    pub(super) number: u64,
+    pub(super) kind: String,
+    pub(super) name: String,
+    pub(super) value: String,
+    pub(super) call: bool,
+}
+
+/// Asks the plug-in to restore a session, and to record its changes from then on.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Open {
+    pub(super) user: String,
+    pub(super) session: String,
+    pub(super) act_as: String,
+    pub(super) is_clone: bool,
+    pub(super) last: u64,
+    pub(super) entries: Vec<ObjectMessage>,
+}
+
+impl Open {
+    /// The request for a session without any state.
+    pub(super) fn empty(user: &str, session: &str) -> Self {
+        Self {
+            user: user.to_owned(),
+            session: session.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ChangesRequest {
+    pub(super) user: String,
+    pub(super) session: String,
+    pub(super) since: u64,
+    pub(super) hand_over: Option<bool>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Changes {
+    pub(super) last: u64,
+    pub(super) kept: Vec<u64>,
+    pub(super) entries: Vec<ObjectMessage>,
+}
+
+/// The response to [`Open`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Opened {
+    /// False if the plug-in cannot record the state of this session.
+    pub(super) is_tracked: bool,
+    pub(super) not_restored: Vec<NotRestored>,
+}
+
+/// An object that could not be restored.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct NotRestored {
+    pub(super) what: String,
+    pub(super) why: String,
+}
