@@ -42,12 +42,12 @@ pub enum ClientCommand {
 
 const SQL_EXIT_CODES: &str = "\
 Exit codes:
-  0    all statements succeeded
+  0    all statements succeeded. If the last result is incomplete, standard error has a warning
   1    a statement failed or was refused, and has written nothing; or the result of a query cannot be written
   2    wrong arguments
   4    a statement may have written: it failed with `written: unknown`, or its end is not known. Look before you repeat it
-  5    a statement ran to its end, but its result is incomplete: it was cut at libra.results.max-rows or max-bytes, or
-       the rows that a write has returned are lost
+  5    a statement ran to its end, so do not repeat it. But its result is incomplete, and more statements follow or
+       --require-complete is given; or it failed with `written: yes`
   130  interrupted with Ctrl-C; the running statement is cancelled, unless it is too late
 After an error, the remaining statements are not run. The earlier ones keep their effects.
 
@@ -116,6 +116,9 @@ pub struct SqlArguments {
     /// The output format of results.
     #[arg(long, value_enum, default_value = "table")]
     pub(super) format: Format,
+    /// Exits with 5 if a result was cut at libra.results.max-rows or max-bytes, or the rows of a write are lost.
+    #[arg(long)]
+    pub(super) require_complete: bool,
     /// Writes tables with one column a line, for rows that are too wide.
     #[arg(short = 'x', long)]
     pub(super) expanded: bool,

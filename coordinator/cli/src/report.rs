@@ -55,7 +55,7 @@ pub(crate) fn innermost(error: &dyn Error) -> String {
 }
 
 /// Joins the error and its sources with colons. Skips a source if the text so far already ends with its message.
-fn chain(error: &dyn Error) -> String {
+pub(crate) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {

@@ -24,15 +24,23 @@ async fn start() -> Result<(StubSpark, Libra)> {
 }
 
 #[tokio::test]
-async fn a_result_that_was_cut_is_no_success() -> Result<()> {
+async fn a_cut_result_gives_a_warning_and_stops_a_script() -> Result<()> {
     let spark = StubSpark::start(Settings::default()).await?;
     let coordinator = Libra::on(&spark.connection_string())
         .set("libra.results.max-rows", 10)
         .start()
         .await?;
     let url = coordinator.api.base();
-    let code = "/* stub: rows=100 batch_rows=5 */ SELECT 1; SELECT 'later'";
+    let cut = "/* stub: rows=100 batch_rows=5 */ SELECT 1";
+    let code = &format!("{cut}; SELECT 'later'");
     for format in ["csv", "json", "arrow", "table"] {
+        let alone = ["sql", "--url", url, "--format", format, "-e", cut];
+        for (options, exit_code) in [(&[][..], 0), (&["--require-complete"], 5)] {
+            let ended = libra(&[&alone, options].concat())
+                .await?
+                .expect(exit_code)?;
+            assert!(ended.err.contains("cut after 10 rows"), "{}", ended.err);
+        }
         let ended = libra(&["sql", "--url", url, "--format", format, "-e", code]).await?;
         let ended = ended.expect(5).context(format)?;
         assert!(ended.err.contains("cut after 10 rows"), "{}", ended.err);
@@ -109,9 +117,9 @@ async fn the_exit_code_says_whether_a_statement_may_be_repeated() -> Result<()> 
 }
 
 #[tokio::test]
-async fn a_write_that_succeeded_never_has_exit_code_1() -> Result<()> {
+async fn a_write_that_succeeded_has_exit_code_0_even_if_its_output_is_lost() -> Result<()> {
     let (_spark, coordinator) = start().await?;
-    for (directive, wanted) in [("writes=1", 0), ("rows=1", 5)] {
+    for (directive, warning) in [("writes=1", "has no rows"), ("rows=1", "is incomplete")] {
         let code = format!("/* stub: {directive} */ MERGE INTO t");
         let mut command = Command::new(libra_binary()?);
         command.args([
@@ -129,7 +137,9 @@ async fn a_write_that_succeeded_never_has_exit_code_1() -> Result<()> {
         let ended = command.spawn()?.wait_with_output().await?;
         let said = String::from_utf8_lossy(&ended.stderr);
         assert!(
-            ended.status.code() == Some(wanted) && said.contains("has succeeded"),
+            ended.status.code() == Some(0)
+                && said.contains("has succeeded")
+                && said.contains(warning),
             "{ended:?}"
         );
     }

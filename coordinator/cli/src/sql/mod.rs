@@ -28,7 +28,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::arguments::{Format, SqlArguments};
 use super::output::{json_name, waits_for};
-use super::report::Failure;
+use super::report::{Failure, chain};
 use super::{EXIT_FAILED, EXIT_USAGE, tell};
 use client::{Client, POLL_SECONDS, Session};
 use error::SqlError;
@@ -36,7 +36,7 @@ use output::ResultStream;
 
 /// Exit code: the statement may have written, or its end is not known. `libra admin` uses it in the same sense.
 const EXIT_OUTCOME_UNKNOWN: u8 = 4;
-/// Exit code: the statement has succeeded, but its result is incomplete.
+/// Exit code: the statement ran to its end, but its incomplete result stops the command.
 const EXIT_INCOMPLETE: u8 = 5;
 /// Exit code after Ctrl-C, as in shells: 128 + SIGINT.
 const EXIT_INTERRUPTED: u8 = 130;
@@ -164,16 +164,25 @@ async fn run_each(
 ) -> Result<(), SqlError> {
     for (n, code) in statements.iter().enumerate() {
         let result = run_one(client, arguments, code).await;
+        let is_last = n + 1 == statements.len();
+        // An incomplete result still stops a script, because the next statement may delete what this one exports.
+        if let Err(error @ (SqlError::Truncated { .. } | SqlError::OutputOfWrite { .. })) = &result
+            && is_last
+            && !arguments.require_complete
+        {
+            tell(&format!("libra: warning: {}", chain(error)));
+            return Ok(());
+        }
         if result.is_err() && statements.len() > 1 {
             let earlier = if n > 0 {
                 "; the earlier ones have succeeded"
             } else {
                 ""
             };
-            let later = if n + 1 < statements.len() {
-                "; the remaining ones were not run"
-            } else {
+            let later = if is_last {
                 ""
+            } else {
+                "; the remaining ones were not run"
             };
             tell(&format!(
                 "libra: stopped at statement {} of {}{earlier}{later}",
@@ -233,7 +242,7 @@ async fn run_one(client: &Client, arguments: &SqlArguments, code: &str) -> Resul
     match output {
         Ok(()) => {}
         Err(error) if statement.written.is_none() => return Err(error),
-        // A scheduler would repeat the write after any other exit code.
+        // No row is missing, so a script can go on.
         Err(error) if rows == 0 => tell(&format!(
             "libra: {job} has succeeded, and has no rows. Ignored: {error}"
         )),
