@@ -14,6 +14,7 @@ from sqlalchemy.sql.compiler import IdentifierPreparer
 from superset.db_engine_specs.base import BaseEngineSpec
 from superset.db_engine_specs.spark import time_grain_expressions
 from superset.sql.parse import SQLStatement
+from superset.utils.core import get_username
 
 
 def repeatable(action):
@@ -150,6 +151,12 @@ class EngineSpec(BaseEngineSpec):
     def adjust_engine_params(cls, uri, connect_args, catalog=None, schema=None):
         path = [catalog or uri.database or "spark_catalog", *([schema] if schema else [])]
         return uri.set(database="/".join(path)), connect_args
+
+    @classmethod
+    def impersonate_user(cls, database, username, user_token, url, engine_kwargs):
+        """Names the logged-in user. Libra refuses an empty name, so nothing runs as Superset's own account."""
+        # If nobody is logged in, `username` is the name in the URL.
+        return url.update_query_dict({"x-libra-user": username if get_username() else ""}), engine_kwargs
 
     @classmethod
     def execute(cls, cursor, query, database, **options):

@@ -6,13 +6,14 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{
-    Cluster, GroupProcess, Marker, Profile, SharedSpark, create_token, libra, until,
+    Cluster, GroupProcess, Libra, Marker, Profile, SharedSpark, SparkServer, create_token, libra,
+    until,
 };
 
 use super::TIME_LIMIT;
 use super::clients::{Client, file, java, java_with, variable};
+use crate::rights::{ADMIN_TOKEN, with_logins};
 
-const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 /// The columns that `cargo dev` gives this table.
 const ROWS: &str = "SELECT id, concat('name-', id) AS name, CAST(id * 1.25 AS decimal(12, 2)) AS amount, \
     date_add(DATE'2025-01-01', CAST(id % 365 AS int)) AS day FROM range(1, 1001)";
@@ -95,6 +96,50 @@ async fn real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> 
         Ok(running["statements"].as_array().is_some_and(Vec::is_empty))
     })
     .await
+}
+
+#[tokio::test]
+async fn long_real_superset_acts_for_its_users_without_an_administrators_token() -> Result<()> {
+    let spark = SparkServer::builder().with_plugin().start().await?;
+    let node = with_logins(Libra::on(&spark.endpoint()))
+        .set("libra.rights", "on")
+        .set("libra.security.proxies.superset.users", "alice,bob");
+    let node = node.start().await?;
+    let token_file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&token_file, ADMIN_TOKEN)?;
+    let path = token_file.path().display().to_string();
+    // Bob would get the rows if his query ran as the proxy.
+    let setup = "CREATE TABLE pay USING parquet AS SELECT 7 AS amount; \
+        GRANT SELECT ON pay TO alice; GRANT SELECT ON pay TO superset";
+    libra(&[
+        "sql",
+        "--url",
+        node.api.base(),
+        "--token-file",
+        &path,
+        "-e",
+        setup,
+    ])
+    .await?
+    .expect(0)?;
+
+    let token = create_token(&node, ADMIN_TOKEN, "superset", None).await?;
+    let url = format!(
+        "spark+libra://token:{token}@127.0.0.1:{}?tls=false",
+        node.flight()
+    );
+    let mut superset = Command::new(variable("LIBRA_TEST_SUPERSET")?.join("bin/python"));
+    superset.arg(file("superset_proxy.py")).arg(url);
+    let folder = tempfile::tempdir()?;
+    let mut superset = GroupProcess::start("superset", superset, &folder.path().join("log"))?;
+    // Superset first installs itself.
+    let ended = superset.ended(4 * TIME_LIMIT).await;
+    ensure!(
+        ended.is_ok_and(|it| it.success()),
+        "{}",
+        superset.printed()?
+    );
+    Ok(())
 }
 
 /// Number of rounds that Superset has finished.
