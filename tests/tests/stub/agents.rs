@@ -1,7 +1,8 @@
 //! When the equal call of an agent runs again, with a stub instead of Spark.
 
 use anyhow::Result;
-use libra_tests::harness::Libra;
+use libra_tests::harness::{Libra, until};
+use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::server::StubSpark;
@@ -55,5 +56,35 @@ async fn a_write_that_spark_never_got_simply_runs_again() -> Result<()> {
     assert!(second.starts_with("job-3 succeeded"), "{second}");
     let third = execute(&libra, INSERT).await?;
     assert!(third.starts_with("not run again"), "{third}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_call_whose_answer_was_lost_stays_a_retry_after_another_write() -> Result<()> {
+    const INSERT: &str = "/* stub: writes=1 delay_ms=3000 */ INSERT INTO t VALUES (1)";
+    let spark = StubSpark::start(Settings::default()).await?;
+    let libra = Libra::on(&spark.connection_string()).set("libra.mcp", "write");
+    let libra = libra.start().await?;
+    let runs = || {
+        spark
+            .executions()
+            .iter()
+            .filter(|it| it.code == INSERT)
+            .count()
+    };
+    // Dropping the call closes its connection.
+    tokio::select! {
+        answer = execute(&libra, INSERT) => panic!("answered too early: {answer:?}"),
+        started = until("the write to start", TIME_LIMIT, || async { Ok(runs() == 1) }) => started?,
+    }
+    let ended: Value = libra
+        .api
+        .get("/api/v1/statements/job-1?wait=30")
+        .await?
+        .json(&[200])?;
+    assert_eq!(ended["state"], "succeeded");
+    execute(&libra, "/* stub: writes=1 */ INSERT INTO t VALUES (2)").await?;
+    let retry = execute(&libra, INSERT).await?;
+    assert!(retry.starts_with("not run again") && runs() == 1, "{retry}");
     Ok(())
 }

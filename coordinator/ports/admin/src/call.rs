@@ -96,14 +96,17 @@ impl Call {
             .access_for(purpose, operation, &client, credentials)
             .await;
         // A call can be forwarded to another node, which would see only the credential.
-        let access = match metadata.get(libra_front::USER) {
-            Some(name) => {
+        let access = match [libra_front::USER, "doas"]
+            .into_iter()
+            .find_map(|it| Some((it, metadata.get(it)?)))
+        {
+            Some((header, name)) => {
                 let (name, allowed) = (
                     name.to_str().unwrap_or_default(),
                     "no value: operators act under their own name",
                 );
                 access
-                    .acting_for(Err(ServiceError::invalid(libra_front::USER, name, allowed)))
+                    .acting_for(Err(ServiceError::invalid(header, name, allowed)))
                     .await
             }
             None => access,

@@ -13,7 +13,8 @@ use hyper::body::Frame;
 use libra_actors::spark::{ClientOptions, POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Failure, Front, POOL, SESSION, USER, claimed_user, named_user, parse_header, until_sent,
+    Access, Failure, ForeignUsers, Front, POOL, SESSION, claimed_user, named_user, parse_header,
+    until_sent,
 };
 use libra_proto::registry::StatementAccess;
 
@@ -126,7 +127,8 @@ impl Connect {
         let access = self.front.access(path, &peer, credentials).await;
         let access = access
             .acting_for(named_user(&parts.headers, &parts.uri))
-            .await;
+            .await
+            .refusing(&ForeignUsers::of(&parts.headers, &parts.uri));
         let response = Box::pin(self.try_handle(parts, body, &access));
         let response = access.run_while_valid(true, response).await;
         match response.unwrap_or_else(|error| Err(error.into())) {
@@ -157,7 +159,9 @@ impl Connect {
         if method == Method::ExecutePlan && ids.operation_id.is_none() {
             ids.operation_id = Some(uuid::Uuid::new_v4().to_string());
         }
-        let claimed = (!parts.headers.contains_key(USER)).then(|| claimed_user(&ids.user_id));
+        self.service
+            .check_client_name(&caller, "user_id", &ids.user_id)?;
+        let claimed = (!access.has_named_user()).then(|| claimed_user(&ids.user_id));
         let caller = caller.with_unchecked_name(claimed);
         if method == Method::ReleaseSession {
             return Ok(one_message(

@@ -4,8 +4,8 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, Front, POOL, SESSION, USER, claimed_user, name_and_password, named_user, parse_header,
-    statement_tags, wants_reuse,
+    Access, ForeignUsers, Front, POOL, SESSION, claimed_user, name_and_password, named_user,
+    parse_header, statement_tags, wants_reuse,
 };
 use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
@@ -117,7 +117,8 @@ impl Flight {
         let access = self.front.access(path, &peer, credentials).await;
         let access = access
             .acting_for(named_user(&request.headers, &request.uri))
-            .await;
+            .await
+            .refusing(&ForeignUsers::of(&request.headers, &request.uri));
         let caller = if METHODS_FOR_STATEMENTS.iter().any(|it| path.ends_with(it)) {
             access.caller_for_statement()
         } else {
@@ -137,7 +138,7 @@ impl Flight {
         let headers = &request.headers;
         let login = headers
             .get(header::AUTHORIZATION)
-            .filter(|_| !headers.contains_key(USER));
+            .filter(|_| !access.has_named_user());
         let claimed = login.and_then(|it| name_and_password(it.as_bytes()));
         let caller = caller.with_unchecked_name(claimed.map(|(name, _)| claimed_user(&name)));
         let pool = parse_header::<PoolName>(headers, POOL)?;

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::Front;
+use super::headers::ForeignUsers;
 use super::status::{Failure, for_drivers, for_operators};
 
 /// A request whose credentials were checked, with success or not. Cheap to clone.
@@ -77,6 +78,29 @@ impl Access {
         Self {
             inner: Arc::new(inner),
         }
+    }
+
+    /// The same request. It has no caller any more if it would run as a proxy or an administrator, although `foreign` has
+    /// another user. Call this after [`Self::acting_for`].
+    pub fn refusing(self, foreign: &ForeignUsers) -> Self {
+        let service = &self.inner.front.service;
+        let gateway = self
+            .caller_for_statement()
+            .ok()
+            .filter(|it| service.is_gateway_account(it));
+        let Some(Err(error)) = gateway.map(|it| foreign.check(&it)) else {
+            return self;
+        };
+        let mut inner = Arc::unwrap_or_clone(self.inner);
+        inner.named = Err(error);
+        Self {
+            inner: Arc::new(inner),
+        }
+    }
+
+    /// Whether [`Self::acting_for`] has accepted a name.
+    pub fn has_named_user(&self) -> bool {
+        matches!(self.inner.named, Ok(Some(_)))
     }
 
     /// The user of the request. `None` if authentication is off, or the credentials were rejected.

@@ -19,7 +19,7 @@ const SCOPES: [&str; 8] = [
     "sparkconf:",
 ];
 /// Kyuubi's engines, Livy's drivers and Hive's client in Spark also read their keys behind these prefixes.
-const WRAPPERS: [&str; 2] = ["spark.hadoop.", "spark."];
+const WRAPPERS: [&str; 3] = ["spark.hadoop.", "spark.__livy__.", "spark."];
 const WRAPPED: [&str; 3] = ["hive.server2.", "kyuubi.", "livy."];
 const UNKNOWN: &str =
     "no value, because Libra does not know this key, and cannot tell that ignoring it is safe";
@@ -61,6 +61,7 @@ impl Rule {
         let has_key = match self.key.strip_suffix('*') {
             Some(prefix) if self.meaning == Err(UNKNOWN) => without_prefix(key, prefix).is_some(),
             Some(prefix) => key.starts_with(prefix),
+            None if self.meaning == Err(UNKNOWN) => key.eq_ignore_ascii_case(self.key),
             None => key == self.key,
         };
         has_key
@@ -109,9 +110,9 @@ pub fn plain_key(key: &str) -> &str {
     while let Some(rest) = SCOPES.iter().find_map(|it| without_prefix(key, it)) {
         key = rest.trim_start();
     }
-    let mut unwrapped = WRAPPERS.iter().filter_map(|it| key.strip_prefix(it));
+    let mut unwrapped = WRAPPERS.iter().filter_map(|it| without_prefix(key, it));
     unwrapped
-        .find(|rest| WRAPPED.iter().any(|it| rest.starts_with(it)))
+        .find(|rest| WRAPPED.iter().any(|it| without_prefix(rest, it).is_some()))
         .unwrap_or(key)
 }
 
@@ -205,6 +206,11 @@ mod tests {
         for key in [
             "kyuubi.new",
             "Hive.Server2.Proxy.User",
+            "Spark.Kyuubi.session.proxy.user",
+            "set:hiveconf:DOAS",
+            "proxyuser",
+            "spark.__livy__.livy.rsc.proxy_user",
+            "X-Libra-User",
             "libra.user",
             "spark.livy.x",
             "use:role",

@@ -3,9 +3,9 @@
 
 use std::str::FromStr;
 
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, HeaderValue, Uri};
 use libra_proto::types::{InvalidId, UserName};
-use libra_service::{Caller, ErrorCode, ServiceError};
+use libra_service::{Caller, ErrorCode, ServiceError, name_and_password};
 
 /// Selects the pool in which the client's statements run.
 pub const POOL: &str = "x-libra-pool";
@@ -18,10 +18,13 @@ pub const DO_AS: &str = "doAs";
 
 /// The query parameter with which Hadoop's clients name their account.
 const HADOOP_USER: &str = "user.name";
-/// Headers with which gateways name a user to other servers.
-const FOREIGN_USER_HEADERS: [&str; 12] = [
-    "doas",
+/// Headers and query parameters with which gateways name a user to other servers.
+const FOREIGN_USER_FIELDS: [&str; 15] = [
+    HADOOP_USER,
+    "hive.server2.proxy.user",
     "impersonate-user",
+    "kyuubi.session.proxy.user",
+    "proxyuser",
     "remote-user",
     "x-actor-username",
     "x-auth-request-user",
@@ -160,16 +163,26 @@ pub struct ForeignUsers(Vec<(&'static str, String)>);
 
 impl ForeignUsers {
     pub fn of(headers: &HeaderMap, uri: &Uri) -> Self {
-        let in_headers = FOREIGN_USER_HEADERS.into_iter().flat_map(|name| {
+        let in_headers = FOREIGN_USER_FIELDS.into_iter().flat_map(|name| {
             let values = headers.get_all(name).into_iter();
             values.map(move |it| (name, String::from_utf8_lossy(it.as_bytes()).into_owned()))
         });
-        let in_query = query_of(uri).filter(|(name, _)| name == HADOOP_USER);
-        Self(
-            in_headers
-                .chain(in_query.map(|(_, it)| (HADOOP_USER, it.into_owned())))
-                .collect(),
-        )
+        let in_query = query_of(uri).filter_map(|(name, value)| {
+            let mut fields = FOREIGN_USER_FIELDS.into_iter();
+            Some((
+                fields.find(|it| it.eq_ignore_ascii_case(&name))?,
+                value.into_owned(),
+            ))
+        });
+        Self(in_headers.chain(in_query).collect())
+    }
+
+    /// Adds the user name in a header `Authorization` that the port does not use.
+    pub fn with_unused_login(mut self, authorization: Option<&HeaderValue>) -> Self {
+        let login = authorization.and_then(|it| name_and_password(it.as_bytes()));
+        self.0
+            .extend(login.map(|(name, _)| ("Authorization", name)));
+        self
     }
 
     /// Checks that ignoring these names changes nothing: each is the caller's user, or the owner of the credential.

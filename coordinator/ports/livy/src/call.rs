@@ -151,7 +151,8 @@ fn check_head(front: &Front, request: &Request) -> Result<(), ServiceError> {
     front.check_page(request)
 }
 
-/// Authenticates a request. Waits for a leader if none is known, because checking a token needs a leader.
+/// Authenticates a request. Waits for a leader if none is known, because checking a token needs a leader. Also waits for the
+/// LDAP directory, because a client takes a failed poll for a failed job.
 async fn authenticate(front: &Front, operation: String, request: &Parts) -> Access {
     let peer = request.extensions.get::<Peer>();
     let peer = peer.cloned().unwrap_or_default();
@@ -170,10 +171,13 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
         let access = access
             .acting_for(named_user(&request.headers, &request.uri))
             .await;
-        let has_leader = access
-            .caller_for_statement()
-            .map_or_else(|error| error.code != ErrorCode::NoLeader, |_| true);
-        if has_leader || Instant::now() >= until {
+        let is_outage = access.caller_for_statement().is_err_and(|error| {
+            matches!(
+                error.code,
+                ErrorCode::NoLeader | ErrorCode::NoIdentityProvider
+            )
+        });
+        if !is_outage || Instant::now() >= until {
             return access;
         }
         sleep(RETRY_EVERY).await;

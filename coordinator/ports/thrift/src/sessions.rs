@@ -16,7 +16,7 @@ use libra_service::{
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, Sender, invalid_request};
+use crate::call::{Call, Failure, LEADER_WAIT, Sender, invalid_request};
 use crate::codec::{Fields, Value, frame, kind};
 use crate::settings::{self, FETCH_SIZE, Opening};
 
@@ -40,18 +40,7 @@ pub(crate) struct Session {
 
 impl Session {
     async fn find(service: &Service, caller: &Caller, handle: Uuid) -> Result<Self, ServiceError> {
-        let until = Instant::now() + LEADER_WAIT;
-        let (record, caller) = loop {
-            match service.thrift_session(caller, handle).await {
-                // A client takes a failed poll for a failed statement, so this waits for the LDAP directory.
-                Err(error)
-                    if error.code == ErrorCode::NoIdentityProvider && Instant::now() < until =>
-                {
-                    sleep(RETRY_EVERY).await;
-                }
-                found => break found?,
-            }
-        };
+        let (record, caller) = service.thrift_session(caller, handle).await?;
         Ok(Self {
             handle,
             id: record.session_id.parse().map_err(ServiceError::internal)?,
@@ -205,6 +194,8 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         caller = service.act_for(caller, user).await?;
     }
     call.continue_as(&caller)?;
+    let username = call.request.field(2).text().unwrap_or_default();
+    service.check_client_name(&caller, "username", username)?;
 
     let named = opening.pool();
     let pool = named

@@ -33,7 +33,7 @@ const PASSWORD_PREFIX: &str = "libra-password.";
 #[derive(Debug, Clone, Default)]
 pub struct Credentials<'a> {
     /// Value of the header `Authorization`: `Bearer <token>`, or `Basic` with a name and a password. The password is a
-    /// token, and then the name is ignored, or the user's password in LDAP.
+    /// token, or the user's password in LDAP. A name beside a token never selects the user.
     pub authorization: Option<&'a [u8]>,
     /// User, groups and expiry from the client's TLS certificate.
     pub certificate: Option<Claims>,
@@ -59,7 +59,7 @@ impl Service {
     ///
     /// # Errors
     /// When the credential is missing or not valid, its user is disabled, a password cannot be checked now, or this node
-    /// does not know a leader and `purpose` needs one.
+    /// does not know a leader and `purpose` needs one. Also when a proxy or an administrator logs in under another name.
     pub async fn identify(
         &self,
         credentials: Credentials<'_>,
@@ -69,11 +69,15 @@ impl Service {
         if !self.requires_authentication() {
             return Ok(None);
         }
+        let login = credentials.authorization.and_then(login_of);
         let identity = self
             .check_credentials(credentials, address, purpose)
             .await?;
         if self.view(|it| it.is_disabled(identity.user.as_str())) {
             return Err(ServiceError::disabled(identity.user.as_str()));
+        }
+        if let Some((name, _)) = login {
+            self.check_login_name(&identity, &name)?;
         }
         // The groups of a former password must not be recorded as seen now.
         if !identity.has_former_password() {

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::{Proxy, ProxyHost};
-use libra_proto::registry::{ExternalGroups, GroupSource};
+use libra_proto::registry::{ExternalGroups, GroupSource, UserRecord};
 use libra_proto::types::{BatchId, SessionId, UserName, sorted_names};
 use tokio::net::lookup_host;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::auth::ldap::{self, Answer};
 use crate::auth::tokens::{is_active, is_built_in_user};
@@ -24,6 +24,8 @@ use crate::{Caller, ErrorCode, Identity, Role, Service, ServiceError};
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
 const DNS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CACHED: usize = 20_000;
+/// The user name for clients that need one beside a token.
+const PLACEHOLDER_NAME: &str = "token";
 
 /// What a proxy may have created for a user.
 #[derive(Debug, Clone)]
@@ -82,7 +84,7 @@ impl Service {
     ///
     /// # Errors
     /// When the caller may not act for this user or already acts for another one, the user is disabled or has left the
-    /// LDAP directory, or the directory does not answer.
+    /// LDAP directory, or the directory does not answer while the caller would wait for a leader.
     pub async fn act_for(
         &self,
         caller: Caller,
@@ -101,7 +103,7 @@ impl Service {
                 sender.user
             )));
         }
-        let identity = Box::pin(self.identity_for(sender, &caller.client, &user)).await?;
+        let identity = Box::pin(self.identity_for(sender, &caller, &user)).await?;
         Ok(caller.with_identity(Some(identity)))
     }
 
@@ -140,7 +142,62 @@ impl Service {
         self.act_for(caller, owner).await
     }
 
-    /// The lists of a proxy. `None` for all others, also for administrators and viewers.
+    /// Whether the caller is a proxy or an administrator who has named no user. If Libra ignored a name in such a request,
+    /// an end user could get the rights of a gateway's account.
+    pub fn is_gateway_account(&self, caller: &Caller) -> bool {
+        caller.identity().is_some_and(|it| self.may_name_user(it))
+    }
+
+    fn may_name_user(&self, sender: &Identity) -> bool {
+        sender.proxy.is_none() && (sender.role == Role::Admin || self.proxy_of(sender).is_some())
+    }
+
+    /// Refuses another user's name beside the token or certificate of a proxy or an administrator.
+    pub(super) fn check_login_name(
+        &self,
+        sender: &Identity,
+        name: &str,
+    ) -> Result<(), ServiceError> {
+        if self.may_name_user(sender) && is_other_user(sender, name) {
+            // Without the name, because it may be a secret in the wrong field.
+            return Err(name_refusal(sender, "the user name of the login"));
+        }
+        Ok(())
+    }
+
+    /// Checks a field that Libra ignores, and that clients fill with their operating system account by default. Call this
+    /// after [`Self::act_for`].
+    ///
+    /// # Errors
+    /// When a proxy has named no user, and `name` is not its own. Administrators also work with such clients themselves, so
+    /// they are refused only if `name` is a user whom Libra knows.
+    pub fn check_client_name(
+        &self,
+        caller: &Caller,
+        field: &str,
+        name: &str,
+    ) -> Result<(), ServiceError> {
+        let Some(sender) = caller.identity() else {
+            return Ok(());
+        };
+        let name = name.trim();
+        let is_known = || {
+            self.view(|it| {
+                it.user(name)
+                    .or_else(|| it.user(&name.to_ascii_lowercase()))
+                    .is_some()
+            })
+        };
+        if self.may_name_user(sender)
+            && is_other_user(sender, name)
+            && (self.proxy_of(sender).is_some() || is_known())
+        {
+            return Err(name_refusal(sender, &format!("`{field}`")));
+        }
+        Ok(())
+    }
+
+    /// The lists of a proxy, which bind an administrator too. `None` for all other accounts, and for viewers.
     fn proxy_of(&self, sender: &Identity) -> Option<&Proxy> {
         let proxy = self
             .inner
@@ -149,18 +206,18 @@ impl Service {
             .security
             .proxies
             .get(sender.user.as_str());
-        proxy.filter(|_| sender.role == Role::User && sender.proxy.is_none())
+        proxy.filter(|_| sender.role != Role::Viewer && sender.proxy.is_none())
     }
 
     async fn identity_for(
         &self,
         sender: &Identity,
-        client: &str,
+        caller: &Caller,
         user: &str,
     ) -> Result<Identity, ServiceError> {
         let refusal =
             |why: &str| forbidden(format!("`{}` cannot act as `{user}`: {why}", sender.user));
-        let proxy = self.proxy_of(sender);
+        let (proxy, client) = (self.proxy_of(sender), &caller.client);
         match proxy {
             None if sender.role != Role::Admin => {
                 return Err(refusal(
@@ -174,7 +231,9 @@ impl Service {
             }
             _ => {}
         }
-        let in_directory = self.groups_in_directory(user).await?;
+        let in_directory = self
+            .groups_in_directory(user, caller.leader_deadline())
+            .await?;
         let record = self
             .view(|registry| registry.user(user).cloned())
             .unwrap_or_default();
@@ -202,7 +261,7 @@ impl Service {
                 ));
             }
             if role == Role::Admin
-                || self.role("", user, last_seen) == Role::Admin
+                || self.is_admin_with_other_login(&record)
                 || is_built_in_user(user)
             {
                 return Err(refusal(
@@ -241,6 +300,15 @@ impl Service {
         Ok(identity)
     }
 
+    /// Whether the user was an administrator with another kind of login than the last. The directory is left out, because
+    /// Libra asks it for the present groups.
+    fn is_admin_with_other_login(&self, user: &UserRecord) -> bool {
+        user.other_external
+            .iter()
+            .filter(|it| it.source() != GroupSource::Ldap && self.is_in_use(it.source()))
+            .any(|it| self.role("", &user.user, &it.names) == Role::Admin)
+    }
+
     /// Whether the user has a valid token that an administrator has created.
     fn has_live_token(&self, user: &str) -> bool {
         let now_ms = self.now_ms();
@@ -253,20 +321,35 @@ impl Service {
     }
 
     /// The user's groups in LDAP. `None` if there is no directory, or it has no such user.
-    async fn groups_in_directory(&self, user: &str) -> Result<Option<Vec<String>>, ServiceError> {
+    ///
+    /// During an outage this tries again until `deadline`, because clients take a failed poll for a failed statement.
+    async fn groups_in_directory(
+        &self,
+        user: &str,
+        deadline: Instant,
+    ) -> Result<Option<Vec<String>>, ServiceError> {
         // A name that has kept its capitals is not the directory's.
         if !self.accepts_passwords() || is_built_in_user(user) || user.contains(char::is_uppercase)
         {
             return Ok(None);
         }
-        let look_up = async {
+        let look_up = || async {
             let config = &self.inner.options.config.security.ldap;
             Ok(match ldap::ask(config, user, None, None).await? {
                 Answer::Groups(groups) => Some(groups),
                 Answer::NoSuchUser | Answer::WrongPassword => None,
             })
         };
-        self.inner.proxy_lookups.groups.get(user, look_up).await
+        loop {
+            let groups = self.inner.proxy_lookups.groups.get(user, look_up()).await;
+            let is_outage = groups
+                .as_ref()
+                .is_err_and(|it| it.code == ErrorCode::NoIdentityProvider);
+            if !is_outage || Instant::now() + MAX_FAILURE_AGE >= deadline {
+                return groups;
+            }
+            sleep(MAX_FAILURE_AGE).await;
+        }
     }
 
     /// Whether the proxy may connect from the address `client`.
@@ -298,6 +381,21 @@ impl Service {
         }
         false
     }
+}
+
+/// Whether `name` can mean an end user who is not the sender.
+fn is_other_user(sender: &Identity, name: &str) -> bool {
+    let name = name.trim();
+    let own_names = ["", PLACEHOLDER_NAME, sender.user.as_str()];
+    !is_built_in_user(name) && !own_names.iter().any(|it| it.eq_ignore_ascii_case(name))
+}
+
+fn name_refusal(sender: &Identity, field: &str) -> ServiceError {
+    let account = &sender.user;
+    forbidden(format!(
+        "{field} names another user, but this would run as `{account}`; allowed: `{account}` or `{PLACEHOLDER_NAME}`. To act \
+         for a user, use doAs, X-Libra-User, hive.server2.proxy.user or Livy's proxyUser"
+    ))
 }
 
 async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, ServiceError> {

@@ -235,7 +235,7 @@ impl Service {
     }
 
     /// Whether users can still log in with groups of this source.
-    fn is_in_use(&self, source: GroupSource) -> bool {
+    pub(crate) fn is_in_use(&self, source: GroupSource) -> bool {
         let methods = self.authentication_methods();
         match source {
             GroupSource::IdentityProvider => {

@@ -163,9 +163,13 @@ impl Step<'_> {
         let user = records.user_entry(&used.user);
         user.last_used_at_ms = self.now;
         // The token of a login has the groups of that time, and newer ones may be known.
-        if used.external.is_some() && used.token_id.is_empty() {
+        if let Some(seen) = &used.external
+            && used.token_id.is_empty()
+        {
             concerns_spark |= user.external != used.external;
-            user.external.clone_from(&used.external);
+            user.other_external
+                .extend(user.external.replace(seen.clone()));
+            user.other_external.retain(|it| it.source != seen.source);
             user.external_seen_at_ms = self.now;
         }
         if concerns_spark {

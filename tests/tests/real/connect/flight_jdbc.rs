@@ -30,7 +30,7 @@ async fn connect(node: &Libra) -> Result<Driver> {
     let channel = endpoint.timeout(TIME_LIMIT).connect().await?;
     let mut driver = Driver::new(channel);
     // The password is the token. For later calls the driver uses the token that the handshake returns.
-    driver.handshake("ann", TOKEN).await?;
+    driver.handshake("token", TOKEN).await?;
     Ok(driver)
 }
 

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Cluster, Libra, LibraBuilder, Profile, SparkServer, Submit, Yarn, libra, run_users,
-    tokens_of_users, until_some,
+    Cluster, Libra, LibraBuilder, Profile, SharedSpark, SparkServer, Submit, Yarn, libra,
+    run_users, tokens_of_users, until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, repeats};
 
@@ -51,6 +51,15 @@ async fn admin(node: &Libra, line: &str) -> Result<String> {
     let ended = libra(&line.split(' ').collect::<Vec<_>>()).await?;
     let said = format!("{} {}", ended.out, ended.err);
     Ok(said.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[tokio::test]
+async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()> {
+    let node = with_logins(Libra::on(&SharedSpark::find()?.endpoint))
+        .set("libra.security.proxies.hue.users", "*");
+    let node = node.start().await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    run_users("real/rights/proxies.py", &node, &[&tokens]).await
 }
 
 #[tokio::test]

@@ -25,8 +25,8 @@ SLOW = "SELECT reflect('java.lang.Thread', 'sleep', 100L) FROM range(0, 1200, 1,
 State = ttypes.TOperationState
 
 
-def binary(user, **options):
-    return hive.connect("127.0.0.1", PORT, username=user, password=TOKENS.get(user, "no"), auth="LDAP", **options).cursor()
+def binary(user, name=None, **options):
+    return hive.connect("127.0.0.1", PORT, username=name or user, password=TOKENS.get(user, "no"), auth="LDAP", **options).cursor()
 
 
 def http(user, scheme="http", query="", headers=None, **options):
@@ -97,7 +97,7 @@ def settings_name_the_pool_and_the_tags():
 def each_way_to_name_a_user_counts():
     add_user("hue")
     for account, name in ("admin", "admins"), ("hue", "hue"):
-        keys = ["hive.server2.proxy.user", "set:hiveconf:kyuubi.session.proxy.user"]
+        keys = ["hive.server2.proxy.user", "set:hiveconf:kyuubi.session.proxy.user", "set:hiveconf:doAs"]
         cursors = [binary(account, configuration={key: "bob"}) for key in keys]
         cursors += [http(account, query="?doAs=bob"), http(account, headers={"X-Libra-User": "bob"})]
         for cursor in cursors:
@@ -108,6 +108,13 @@ def each_way_to_name_a_user_counts():
         fails(keys[0], binary, account, configuration={keys[0]: ""})
         fails("proxyUser", http, account, query="?proxyUser=bob")
         fails("x-forwarded-user", http, account, headers={"X-Forwarded-User": "bob"})
+        fails("names another user", binary, account, "bob")
+        fails("`username` names another user", http, account, username="bob")
+        fails("DOAS", binary, account, configuration={"set:hiveconf:DOAS": "bob"})
+        fails("two users", binary, account, configuration={keys[0]: "bob", keys[1]: "alice"})
+        fails("names too", http, account, query="?doAs=bob&do%41s=alice")
+        fails("when the session opens", with_overlay, cursors[0], "SELECT 1", {keys[1]: "alice"})
+    assert rows(binary("alice", "bob"), "SELECT current_user()") == [("alice",)]
     fails("administrator", binary, "hue", configuration={keys[0]: "admins"})
     fails("forbidden", binary, "alice", configuration={keys[0]: "bob"})
     fails("forbidden", http, "alice", query="?doAs=bob")

@@ -37,6 +37,7 @@ async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
             "spark.config.spark.scheduler.allocation.file",
             pools.display(),
         )
+        .set("libra.mcp", "write")
         .set("libra.audit.file", folder.join("audit").display())
         .start()
         .await
@@ -135,5 +136,30 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
     );
     let log = node.log()?;
     ensure!(log.contains(WHY) && !log.contains("hunter2"), "{log}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_equal_write_of_an_agent_is_a_retry_only_in_the_same_group() -> Result<()> {
+    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), folder.path()).await?;
+    let params = json!({"name": "execute", "arguments": {"sql": "/* stub: writes=1 */ INSERT INTO t VALUES (1)"}});
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
+    for (pool, job) in [
+        ("default", "job-1"),
+        ("default", "job-1"),
+        ("reports", "job-2"),
+    ] {
+        // The first event names the statement, and does not wait for its end.
+        let request = node.api.request(reqwest::Method::POST, "/mcp").json(&call);
+        let request = request
+            .header("accept", "text/event-stream")
+            .header("x-libra-pool", pool);
+        let event = request.send().await?.chunk().await?.unwrap_or_default();
+        ensure!(
+            String::from_utf8_lossy(&event).contains(job),
+            "{pool}: {event:?}"
+        );
+    }
     Ok(())
 }

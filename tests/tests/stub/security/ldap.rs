@@ -7,14 +7,15 @@ use anyhow::{Context as _, Result, ensure};
 use arrow_flight::flight_service_client::FlightServiceClient;
 use futures::future::try_join_all;
 use libra_tests::harness::{
-    Api, Directory, Libra, LibraBuilder, Reply, Signal, create_token, sleep_for, until,
+    Api, Directory, IdentityProvider, Libra, LibraBuilder, Reply, Signal, create_token, free_port,
+    sleep_for, until,
 };
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tonic::transport::Endpoint;
 
-use super::{BOOTSTRAP, is_accepted};
+use super::{BOOTSTRAP, is_accepted, login};
 
 /// `alice:alice-password`
 const ALICE: &str = "Basic YWxpY2U6YWxpY2UtcGFzc3dvcmQ=";
@@ -144,7 +145,8 @@ async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
 
     // This also ends the bootstrap token.
     let token = create_token(&node, BOOTSTRAP, "carol --role admin", None).await?;
-    ensure!(me(api, "alice", &token).await?.json::<Value>(&[200])?["user"] == "carol");
+    me(api, "alice", &token).await?.expect(&[403])?;
+    ensure!(me(api, "token", &token).await?.json::<Value>(&[200])?["user"] == "carol");
     for (name, password) in [
         ("alice", ""),
         ("alice", BOOTSTRAP),
@@ -315,6 +317,96 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
         .expect(&[403])?
         .text();
     ensure!(refusal.contains("size limit"), "{refusal}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let provider = IdentityProvider::start(free_port()?).await?;
+    let settings = directory.settings().into_iter();
+    let node = node(
+        stub.connection_string(),
+        settings.filter(|(key, _)| key.contains(".ldap.")),
+    )
+    .set("libra.security.authentication", "token,ldap,jwt")
+    .set("libra.security.jwt.issuer", &provider.url)
+    .set("libra.security.jwt.audience", "libra")
+    .set("libra.security.jwt.keys", format!("{}/jwks", provider.url))
+    .set("libra.security.roles.admin.groups", "operators")
+    .set("libra.security.proxies.bob.users", "*");
+    let node = node.start().await?;
+    let (api, accounts) = (&node.api, Api::new(&provider.url)?);
+    let log_in = async |secret: &str, recorded_group: &str| {
+        me(api, "dora", secret).await?.expect(&[200])?;
+        until("the login to be recorded", TIME_LIMIT, || async {
+            Ok(get(api, ("", BOOTSTRAP), "users/dora")
+                .await?
+                .text()
+                .contains(recorded_group))
+        })
+        .await
+    };
+    let sign_on = async |group: &str| {
+        let change = accounts.request(Method::PUT, "/users/dora");
+        accounts
+            .send(change.json(&json!({"groups": [group]})))
+            .await?
+            .expect(&[204])?;
+        log_in(&login(&provider.url, "dora").await?, group).await
+    };
+    let by_proxy = || get(api, ("bob", "bob-password"), "me?doAs=dora");
+
+    sign_on("operators").await?;
+    by_proxy().await?.expect(&[403])?;
+    log_in("dora-password", "readers").await?;
+    let refusal = by_proxy().await?.expect(&[403])?.text();
+    ensure!(refusal.contains("for an administrator"), "{refusal}");
+
+    sign_on("finance").await?;
+    let dora: Value = by_proxy().await?.json(&[200])?;
+    ensure!(dora["groups"] == json!(["finance", "readers"]), "{dora}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
+    let (stub, directory) = (stub().await?, Directory::start().await?);
+    let settings = directory.settings().into_iter();
+    let cluster = settings
+        .fold(three_nodes(&stub), |it, (key, value)| it.set(key, value))
+        .set("libra.bootstrap-token", BOOTSTRAP)
+        .set("libra.security.proxies.bob.groups", "readers");
+    let cluster = cluster.start().await?;
+    let token = create_token(cluster.node(1)?, BOOTSTRAP, "bob", None).await?;
+    let livy = |id| Api::new(&format!("http://127.0.0.1:{}", cluster.node(id)?.livy()));
+    let first = livy(1)?;
+    let create = first.request(Method::POST, "/sessions").bearer_auth(&token);
+    let created = first
+        .send(create.json(&json!({"proxyUser": "dora"})))
+        .await?
+        .expect(&[201])?;
+    let session = created.header("location").context("no location")?;
+
+    // These nodes have no answer of the directory yet. One needs Dora's groups, the other Bob's password too.
+    directory.process.signal(Signal::STOP)?;
+    let poll = async |id, secret: &str| {
+        let livy = livy(id)?;
+        let request = livy.request(Method::GET, session);
+        livy.send(request.basic_auth("bob", Some(secret)))
+            .await?
+            .expect(&[200])
+    };
+    let end_outage = async {
+        for id in [2, 3] {
+            until("a lookup to fail", TIME_LIMIT, || async {
+                Ok(cluster.node(id)?.log()?.contains("no answer within"))
+            })
+            .await?;
+        }
+        directory.process.signal(Signal::CONT)
+    };
+    tokio::try_join!(poll(2, &token), poll(3, "bob-password"), end_outage)?;
     Ok(())
 }
 

@@ -1,4 +1,5 @@
-//! A gateway that acts for its users, on REST and on Livy's port. `real/thrift/protocol.py` has the Thrift port.
+//! A gateway that acts for its users, on REST and on Livy's port. `real/thrift/protocol.py` has the Thrift port,
+//! and `real/rights/proxies.py` the others.
 
 use std::net::IpAddr;
 
@@ -184,6 +185,58 @@ async fn a_proxy_has_the_rights_of_its_user_and_none_of_its_own() -> Result<()> 
         .expect(&[200])?;
     hue.is_refused("GET /api/v1/me?doAs=alice", Value::Null, 403, "disabled")
         .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_names_an_end_user_never_runs_as_the_gateway() -> Result<()> {
+    let stub = stub().await?;
+    let node = Libra::on(stub.connection_string())
+        .set("libra.security.authentication", "token")
+        .set(
+            "libra.security.proxies",
+            "{hue: {users: [bob]}, knox: {users: [bob, root]}}",
+        )
+        .env("LIBRA_BOOTSTRAP_TOKEN", BOOTSTRAP);
+    let node = node.start().await?;
+    let root = create_token(&node, BOOTSTRAP, "root --role admin", None).await?;
+    let hue = create_token(&node, &root, "hue", None).await?;
+    let alice = create_token(&node, &root, "alice", None).await?;
+    let livy = Api::new(&format!("http://127.0.0.1:{}", node.livy()))?;
+    for (name, token, status) in [
+        ("bob", &hue, 403),
+        ("nobody", &root, 403),
+        ("HUE", &hue, 200),
+        ("token", &hue, 200),
+        ("", &root, 200),
+        ("bob", &alice, 200),
+    ] {
+        for (port, path) in [(&node.api, "/api/v1/me"), (&livy, "/sessions")] {
+            let request = port
+                .request(Method::GET, path)
+                .basic_auth(name, Some(token));
+            port.send(request).await?.expect(&[status]).context(name)?;
+        }
+    }
+    for request in [
+        "GET /api/v1/me x-forwarded-user:bob",
+        "POST /mcp?proxy%55ser=bob",
+        "POST /mcp?user.name=bob",
+    ] {
+        let ping = json!({"jsonrpc": "2.0", "id": 1, "method": "ping"});
+        Client(&node.api, &hue)
+            .is_refused(request, ping, 403, "would run as `hue`")
+            .await?;
+    }
+
+    // The lists of a proxy bind an administrator too.
+    let knox = create_token(&node, &root, "knox --role admin", None).await?;
+    let knox = Client(&node.api, &knox);
+    ensure!(knox.get("/api/v1/me?doAs=bob").await?["user"] == "bob");
+    for (user, words) in [("alice", "do not have"), ("root", "for an administrator")] {
+        let request = format!("GET /api/v1/me?doAs={user}");
+        knox.is_refused(&request, Value::Null, 403, words).await?;
+    }
+    Ok(())
 }
 
 async fn through_livy(hue: Client<'_>, root: Client<'_>) -> Result<()> {

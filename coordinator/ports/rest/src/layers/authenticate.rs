@@ -13,7 +13,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use hyper::body::{Body as _, Frame, SizeHint};
 use libra_front::tls::Peer;
-use libra_front::{Access, named_user};
+use libra_front::{Access, ForeignUsers, named_user};
 use libra_proto::types::{BatchId, JobId, UserName};
 use libra_service::{Credentials, Purpose, ServiceError, bearer_token};
 
@@ -37,6 +37,7 @@ pub(crate) struct RequestCredentials {
     purpose: Purpose,
     /// The user for whom the sender wants to act.
     named: Result<Option<UserName>, ServiceError>,
+    foreign_users: ForeignUsers,
     /// See [`Credentials::resource`].
     pub resource: Option<String>,
     /// Set if a page of another web site may have sent the request. Cookie and certificate are then not accepted.
@@ -54,13 +55,20 @@ impl<S: Sync> FromRequestParts<S> for RequestCredentials {
 impl RequestCredentials {
     pub(crate) fn of(parts: &Parts) -> Self {
         let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_default();
-        let header = parts.headers.get(header::AUTHORIZATION);
+        let sent = parts.headers.get(header::AUTHORIZATION);
         let cookie = browser::cookie(&parts.headers, browser::TOKEN, peer.has_tls);
         // A browser's password does not count. It may be for a proxy, and is also added for pages of other web sites.
         let takes_password = cookie.is_none() && !browser::has_sent(&parts.headers);
-        let header = header.filter(|value| {
+        let header = sent.filter(|value| {
             bearer_token(value.as_bytes()).is_some() || (takes_password && peer.user().is_none())
         });
+        // A browser has one user, whom a reverse proxy may know by another name.
+        let foreign_users = if takes_password {
+            ForeignUsers::of(&parts.headers, &parts.uri)
+                .with_unused_login(sent.filter(|_| header.is_none()))
+        } else {
+            ForeignUsers::default()
+        };
         // Browsers add cookies and certificates also to requests from pages of other web sites.
         let has_certificate = parts.headers.contains_key(header::ORIGIN) && peer.user().is_some();
         let reads = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&parts.method);
@@ -72,6 +80,7 @@ impl RequestCredentials {
             peer,
             purpose: Purpose::Work,
             named: named_user(&parts.headers, &parts.uri),
+            foreign_users,
             resource: None,
             foreign_page: is_checked
                 .then(|| browser::check_origin(parts).err())
@@ -96,7 +105,8 @@ impl RequestCredentials {
     pub(crate) async fn access(&self, api: &Api) -> Access {
         let authorization = self.authorization.as_ref().map(HeaderValue::as_bytes);
         let access = self.access_with(api, authorization).await;
-        access.acting_for(self.named.clone()).await
+        let access = access.acting_for(self.named.clone()).await;
+        access.refusing(&self.foreign_users)
     }
 
     /// Authenticates the request with another value of `Authorization`, for the owner of that credential.
