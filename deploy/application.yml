@@ -16,7 +16,7 @@ libra:
     # Folder for the Raft log, the registry and the results.
     data-dir: ./data
     # A second process that reports a crash of this node to the others at once, and restarts it.
-    guard: true
+    watchdog: true
     # Address of the REST API; port 0 selects a free port.
     http: 127.0.0.1:8080
     # REST address that others use; default: `http`, or for 0.0.0.0 this node's host in `peers`.
@@ -79,8 +79,8 @@ libra:
     idempotency-minutes: 1440
     # Number of nodes that store each result, at most all nodes.
     replicas: 2
-    # Whether equal queries share a result while nothing has changed; default: true in a new cluster.
-    # reuse:
+    # Whether equal queries share a result while nothing has changed.
+    reuse: true
   history:
     # How many days ended statements can be found, without their results.
     days: 30

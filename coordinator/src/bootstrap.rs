@@ -64,7 +64,7 @@ pub(crate) async fn register(
     commit_settings(registry, config).await?;
     seed_endpoints(registry, config).await?;
     seed_server_groups(registry, config).await?;
-    // During an upgrade, the last node adds the pools of new server groups.
+    // A pool must not run on other servers than those that its file names.
     let mut pools = config.pools.clone();
     registry
         .view(|it| pools.retain(|pool| it.server_group_names().any(|name| name == pool.group())));
@@ -212,7 +212,7 @@ async fn seed_server_groups(
                  libra admin server-groups set {name}"
             ),
             None => tracing::warn!(
-                "the server group {name} is created when the last node starts with this version of Libra"
+                "the server group {name} of this node's file was refused by the cluster"
             ),
         }
     }

@@ -13,7 +13,7 @@ use libra_service::clock::now_ms;
 use libra_service::{Caller, NodeReplies, Service};
 use libra_storage::peer::{PeerIdentity, Peers};
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -59,8 +59,6 @@ pub(crate) async fn ask_nodes(peers: Peers) -> NodeReplies {
                     clock,
                 })
             }
-            // The node runs the version before this one.
-            Err(status) if status.code() == Code::Unimplemented => Reply::Unknown,
             Err(status) => Reply::Nothing {
                 reason: status.message().to_owned(),
             },

@@ -11,7 +11,9 @@ use prost::Message;
 use thiserror::Error;
 use xxhash_rust::xxh3::Xxh3;
 
-const MAGIC: &[u8; 8] = b"LIBRABK1";
+const MAGIC: &[u8; 8] = b"LIBRABK2";
+/// The magic bytes without their last one, which is the number of the format.
+const MAGIC_PREFIX: &[u8] = b"LIBRABK";
 const HEAD_BYTES: usize = 8;
 /// Maximum size of a frame's body. All records are much smaller, so a larger length means that the file is
 /// damaged.
@@ -21,8 +23,13 @@ const MAX_BODY_BYTES: usize = 16 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MalformedBackup {
     /// The file does not begin with the magic bytes.
-    #[error("it is not a backup of Libra, or a newer version wrote it")]
+    #[error("it is not a backup of Libra")]
     Magic,
+    /// The file is a backup in a format that this build does not know.
+    #[error(
+        "it has backup format {0}, which this version of Libra cannot read: restore it with the version that wrote it"
+    )]
+    Format(char),
     /// A frame is longer than the maximum.
     #[error("frame {frame} claims {bytes} bytes")]
     TooLong {
@@ -162,7 +169,12 @@ impl BackupReader {
                 return Ok(parts);
             };
             if magic != MAGIC {
-                return Err(MalformedBackup::Magic);
+                return Err(match magic.strip_prefix(MAGIC_PREFIX) {
+                    Some(&[format]) if format.is_ascii_digit() => {
+                        MalformedBackup::Format(format.into())
+                    }
+                    _ => MalformedBackup::Magic,
+                });
             }
             self.has_magic = true;
             at = MAGIC.len();

@@ -96,7 +96,11 @@ fn a_length_is_not_taken_for_granted() {
         "{error}"
     );
     assert_eq!(
-        read(b"LIBRABK9....", 3).unwrap_err(),
+        read(b"LIBRABK1....", 3).unwrap_err(),
+        MalformedBackup::Format('1')
+    );
+    assert_eq!(
+        read(b"another file", 3).unwrap_err(),
         MalformedBackup::Magic
     );
 }

@@ -58,6 +58,16 @@ pub enum StartError {
         found: NodeId,
         expected: NodeId,
     },
+    /// The data directory has a format that this build no longer reads.
+    #[error(
+        "{path} has on-disk format {found} of an earlier Libra, and this version reads only format \
+         {supported}: start the Libra that wrote it, or use an empty data directory"
+    )]
+    OlderFormat {
+        path: PathBuf,
+        found: u32,
+        supported: u32,
+    },
     /// A file was written by a newer Libra.
     #[error(
         "{path} has on-disk format {found}, expected at most {supported}: start the newer Libra \

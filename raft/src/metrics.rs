@@ -38,7 +38,7 @@ pub struct Member {
     pub node_id: NodeId,
     /// Address of the member's gRPC port, `host:port`.
     pub address: String,
-    /// Id of the member's store; empty in groups that were formed by old versions.
+    /// Id of the member's store; empty if the member was added before its first start.
     pub store_uuid: String,
     /// Whether the member has a vote. If not, it is a learner.
     pub voter: bool,

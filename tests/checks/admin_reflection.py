@@ -383,7 +383,7 @@ def backup(node, fresh):
             data += part.data
         else:
             done = part.done
-    assert info and done and done.bytes == len(data) and data.startswith(b"LIBRABK1"), done
+    assert info and done and done.bytes == len(data) and data.startswith(b"LIBRABK2"), done
     assert done.sessions == len(before) and done.statements >= len(jobs), done
     print(f"Backup\n  -> {len(data)} bytes, {done.sessions} sessions, {done.statements} statements")
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use libra_proto::admin::TaskReaper;
 use libra_proto::registry::Incarnation;
 use libra_proto::secrets;
-use libra_proto::types::is_job_property;
 use parking_lot::Mutex;
 
 use crate::spark::{Client, SparkError, SparkErrorKind};
@@ -100,7 +99,6 @@ impl DefaultConf {
         spark_session_id: &str,
         own: &BTreeMap<String, String>,
     ) -> Result<Incarnation, SparkError> {
-        let own = &settable(own);
         // Each repetition leaves out one more default setting, so the loop ends.
         loop {
             match self.try_open(client, spark_session_id, own).await {
@@ -208,23 +206,6 @@ impl DefaultConf {
             "a session cannot set this spark.config key; the Spark server's value applies"
         );
     }
-}
-
-/// The session's settings without the keys that Spark itself sets for each Spark job. The REST API refuses these keys,
-/// but older sessions may still have them, and must still open.
-fn settable(own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let (left_out, kept): (BTreeMap<_, _>, _) = own
-        .iter()
-        .map(|(key, value)| (key.clone(), value.clone()))
-        .partition(|(key, _)| is_job_property(key));
-    if !left_out.is_empty() {
-        let keys: Vec<_> = left_out.keys().collect();
-        tracing::warn!(
-            ?keys,
-            "settings of a session are ignored: Spark sets them for each job"
-        );
-    }
-    kept
 }
 
 /// Derives the plug-in's behaviour from Spark's settings. Other engines that speak Spark's protocol have none of these
@@ -363,17 +344,5 @@ mod tests {
             let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
             assert_eq!(plugin_of(&settings.into()).reads_stale_files, is_stale);
         }
-    }
-
-    #[test]
-    fn a_session_that_had_a_pool_in_its_conf_still_opens() {
-        let conf = [
-            "spark.scheduler.pool",
-            "spark.job.tags",
-            "spark.sql.ansi.enabled",
-        ];
-        let conf = conf.map(|key| (key.to_owned(), "x".to_owned()));
-        let kept = settable(&BTreeMap::from(conf));
-        assert!(kept.keys().eq(["spark.sql.ansi.enabled"]));
     }
 }

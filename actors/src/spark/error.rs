@@ -31,9 +31,9 @@ pub enum SparkErrorKind {
     OperationNotFound,
     /// The operation with this id was released, and Spark will not run another operation with the same id.
     OperationAbandoned,
-    /// Libra has poisoned the operation id (see [`super::seal`]) before the operation arrived, so the operation
+    /// Libra has poisoned the operation id (see [`super::poison`]) before the operation arrived, so the operation
     /// never ran.
-    OperationSealed,
+    OperationPoisoned,
     /// The operation id is in use with another plan.
     OperationAlreadyExists,
     /// The driver was restarted after it had opened the session.

@@ -11,8 +11,8 @@ use libra_proto::types::ReuseRequest;
 
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_calls::REUSE_HEADER;
+use super::poison::{self, Poisoned};
 use super::pushed_state::json_header;
-use super::seal::{self, Poisoned};
 use super::session::{POOL_HEADER, SparkSession, USER_HEADER};
 use super::stream::{self, ResponseStream};
 
@@ -135,13 +135,13 @@ impl SparkSession {
     /// # Cancel safety
     /// May be dropped and called again.
     pub async fn poison(&self, operation_id: &str) -> Result<Poisoned, SparkError> {
-        let poison = seal::poison(operation_id);
+        let poison = poison::sql(operation_id);
         match self.execute(operation_id, &poison, "").await {
-            // The stream recognizes the poison and returns `OperationSealed`.
+            // The stream recognizes the poison and returns `OperationPoisoned`.
             Ok(mut stream) => loop {
                 match stream.next().await {
                     Ok(Some(_)) => {}
-                    Err(error) if error.kind != SparkErrorKind::OperationSealed => {
+                    Err(error) if error.kind != SparkErrorKind::OperationPoisoned => {
                         return Err(error);
                     }
                     Ok(None) | Err(_) => break,
@@ -155,9 +155,9 @@ impl SparkSession {
         // From now on, no statement can run with the id, even if this release fails.
         if let Err(error) = self.release(operation_id).await {
             tracing::debug!(operation_id, %error,
-                "cannot release the sealed operation; Spark removes it by itself");
+                "cannot release the poisoned operation; Spark removes it by itself");
         }
-        Ok(Poisoned::Sealed)
+        Ok(Poisoned::InTime)
     }
 
     fn execute_request(&self, operation_id: &str, sql: Sql) -> ExecutePlanRequest {

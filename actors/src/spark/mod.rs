@@ -26,8 +26,8 @@ mod open;
 mod options;
 mod plugin_calls;
 mod plugin_protocol;
+pub mod poison;
 mod pushed_state;
-pub mod seal;
 mod session;
 mod session_messages;
 mod session_state;
@@ -51,11 +51,11 @@ pub use plugin_calls::{
     SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use plugin_protocol::GrantAnswer;
+pub use poison::Poisoned;
 pub use pushed_state::{
     GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
     StateSource,
 };
-pub use seal::Poisoned;
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::unknown_changes;
 pub use stream::{Body, Response, ResponseStream};

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status, Streaming};
 
 use super::error::{SparkError, SparkErrorKind};
-use super::seal::is_sealed;
+use super::poison::is_poisoned;
 use super::session::SparkSession;
 
 /// Limits how long a stream may be silent while Spark still answers other calls. The limit is this number times
@@ -114,7 +114,7 @@ impl ResponseStream {
     /// # Errors
     /// The error of the operation or of the connection. [`Unreachable`](super::SparkErrorKind::Unreachable) if
     /// there was no response within the idle limit, and Spark does not answer other calls either.
-    /// [`OperationSealed`](SparkErrorKind::OperationSealed) if the id was poisoned. After an error, the stream
+    /// [`OperationPoisoned`](SparkErrorKind::OperationPoisoned) if the id was poisoned. After an error, the stream
     /// has ended.
     ///
     /// # Cancel safety
@@ -199,17 +199,17 @@ impl ResponseStream {
         Ok(first)
     }
 
-    /// Returns an error for the schema of a poison (see [`super::seal`]). Until a poisoned id is released, Spark
+    /// Returns an error for the schema of a poison (see [`super::poison`]). Until a poisoned id is released, Spark
     /// returns the poison's result, which must never be taken for the statement's result. Also returns an error if the
     /// schema is nested too deeply for the reader of stored results.
     fn check_schema(&mut self, response: &Response) -> Result<(), SparkError> {
         let Body::Schema(schema) = &response.body else {
             return Ok(());
         };
-        let error = if is_sealed(&self.operation_id, schema) {
+        let error = if is_poisoned(&self.operation_id, schema) {
             SparkError::local(
-                SparkErrorKind::OperationSealed,
-                &format!("operation {} was sealed and never ran", self.operation_id),
+                SparkErrorKind::OperationPoisoned,
+                &format!("operation {} was poisoned and never ran", self.operation_id),
             )
         } else if DataType::is_too_deep(schema) {
             let max = DataType::MAX_NESTING_LEVELS;

@@ -147,9 +147,9 @@ fn a_poisons_schema_is_told_from_a_statements() {
         });
         DataType { kind: Some(kind) }.to_nested()
     };
-    let sealed = |schema: &[u8]| is_sealed("op-1", schema);
-    assert!(sealed(&schema("libra-seal-op-1")));
-    assert!(!sealed(&schema("libra-seal-op-2")));
-    assert!(!sealed(&schema("0")));
-    assert!(!sealed(&[]));
+    let poisoned = |schema: &[u8]| is_poisoned("op-1", schema);
+    assert!(poisoned(&schema("libra-poison-op-1")));
+    assert!(!poisoned(&schema("libra-poison-op-2")));
+    assert!(!poisoned(&schema("0")));
+    assert!(!poisoned(&[]));
 }

@@ -57,7 +57,7 @@ pub(crate) async fn end_operation(spark: &SparkSession, operation: &str) -> Clea
             | SparkErrorKind::SessionClosed => Cleaned::SessionLost(error.error.message),
             SparkErrorKind::OperationNotFound
             | SparkErrorKind::OperationAbandoned
-            | SparkErrorKind::OperationSealed => Cleaned::Done,
+            | SparkErrorKind::OperationPoisoned => Cleaned::Done,
             _ => Cleaned::NotYet,
         },
     }

@@ -16,7 +16,7 @@ pub(super) fn failure_of(error: SparkError, stopped: Stopped) -> Failure {
         }
         SparkErrorKind::OperationNotFound => Failure::NotFound,
         SparkErrorKind::OperationAbandoned => Failure::Abandoned,
-        SparkErrorKind::OperationSealed => Failure::Sealed,
+        SparkErrorKind::OperationPoisoned => Failure::Poisoned,
         SparkErrorKind::OperationAlreadyExists => Failure::AlreadyThere,
         SparkErrorKind::SessionChanged
         | SparkErrorKind::SessionNotFound

@@ -5,7 +5,7 @@ use libra_proto::registry::{ReportReuse, ReuseReport, command};
 use super::runner::{Outcome, Runner};
 use crate::failpoint;
 use crate::lease::Owner;
-use crate::spark::seal::is_skipped;
+use crate::spark::poison::is_skipped;
 use crate::spark::{Body, Response};
 
 impl Runner {

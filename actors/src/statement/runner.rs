@@ -32,7 +32,7 @@ use super::machine::{
 };
 use super::spans;
 
-/// Timeout for poisoning an operation id, see [`crate::spark::seal`].
+/// Timeout for poisoning an operation id, see [`crate::spark::poison`].
 const POISON_LIMIT: Duration = Duration::from_secs(10);
 /// Pause between two attempts while another writer seems to store the result.
 pub(super) const CONTESTED_PAUSE: Duration = Duration::from_millis(200);
@@ -321,7 +321,7 @@ impl Runner {
                 Err(error) => Event::Failed(failure_of(error, Stopped::Unclear)),
             },
             Action::Poison => match timeout(POISON_LIMIT, self.spark.poison(operation)).await {
-                Ok(Ok(Poisoned::Sealed)) => Event::Poisoned,
+                Ok(Ok(Poisoned::InTime)) => Event::Poisoned,
                 Ok(Ok(Poisoned::Arrived)) => Event::Arrived,
                 Ok(Err(error)) => Event::Failed(failure_of(error, Stopped::BeforeAnyEffect)),
                 Err(_) => Event::StopUnanswered,

@@ -94,7 +94,7 @@ async fn one_that_is_too_old_ends_unknown_whatever_this_nodes_clock_says() {
     assert_eq!((end.epoch, class.as_str()), (2, "LIBRA_OUTCOME_UNKNOWN"));
     let sent = fixture.spark.executions();
     assert!(
-        matches!(&sent[..], [Call::Execute(_, sql)] if sql.contains("libra-seal-")),
+        matches!(&sent[..], [Call::Execute(_, sql)] if sql.contains("libra-poison-")),
         "{sent:?}"
     );
 }

@@ -261,10 +261,10 @@ impl SparkConnectService for Service {
             },
             Some(plan::OpType::Command(_)) | None => String::new(),
         };
-        let sealing = sql.contains("libra-seal-");
+        let is_poison = sql.contains("libra-poison-");
         let mut inner = self.note(Call::Execute(operation.clone(), sql));
         inner.known.insert(operation.clone());
-        if sealing {
+        if is_poison {
             // The poison has run to its end.
             return Ok(Response::new(Box::pin(tokio_stream::empty())));
         }

@@ -130,7 +130,7 @@ async fn real_a_poisoned_id_never_runs() {
     );
     assert_eq!(
         opened.spark.poison(&operation).await.unwrap(),
-        Poisoned::Sealed
+        Poisoned::InTime
     );
     let code = format!("SELECT count(*) FROM range({mark}, {mark} + 5)");
     let error = opened
@@ -178,13 +178,13 @@ async fn real_poison_is_no_statement_of_a_user() {
 async fn real_what_a_poison_left_behind_is_no_result() {
     let spark = open().await.spark;
     let operation = id();
-    let poison = format!("SELECT 0 AS `libra-seal-{operation}`");
+    let poison = format!("SELECT 0 AS `libra-poison-{operation}`");
     let sent = spark.execute(&operation, &poison, "").await.unwrap();
     let error = read(sent).await.err().map(|error| error.kind);
-    assert_eq!(error, Some(SparkErrorKind::OperationSealed));
+    assert_eq!(error, Some(SparkErrorKind::OperationPoisoned));
     let found = spark.reattach(&operation, None).await.unwrap();
     let error = read(found).await.err().map(|error| error.kind);
-    assert_eq!(error, Some(SparkErrorKind::OperationSealed));
+    assert_eq!(error, Some(SparkErrorKind::OperationPoisoned));
 }
 
 #[tokio::test]

@@ -1,10 +1,10 @@
 //! Sets the permissions of the data folder. Only the user that runs Libra may read this folder, because it contains
 //! statements, rows and token hashes.
 
-use std::fs::{self, Metadata, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::OnceLock;
 
 use rustix::fs::Mode;
@@ -33,95 +33,35 @@ pub fn original_umask() -> String {
     format!("{before:03o}")
 }
 
-/// Removes other users' permissions from the folder and its contents. Older versions of Libra granted such permissions.
+/// Removes other users' permissions from the folder, which an operator may have created.
 pub fn restrict_access(folder: &Path) {
     let closed = fs::metadata(folder).and_then(|metadata| {
         if metadata.mode() & STICKY_BIT != 0 {
             return Err(io::Error::other("it is shared with other programs"));
         }
-        restrict_entry(folder, &metadata)
+        let mode = metadata.mode() & 0o7777;
+        if mode & GROUP_AND_OTHERS == 0 {
+            return Ok(());
+        }
+        fs::set_permissions(folder, Permissions::from_mode(mode & !GROUP_AND_OTHERS))
     });
-    if let Err(error) = closed.and_then(|()| restrict_contents(folder)) {
+    if let Err(error) = closed {
         let folder = folder.display();
         tracing::warn!(%error, "others may be able to read the data folder {folder}: give it the mode 0700");
     }
 }
 
-fn restrict_contents(folder: &Path) -> io::Result<()> {
-    let mut folders: Vec<PathBuf> = vec![folder.to_owned()];
-    let mut failed = Ok(());
-    while let Some(folder) = folders.pop() {
-        let entries = match fs::read_dir(&folder) {
-            Ok(entries) => entries,
-            Err(error) => {
-                failed = Err(error);
-                continue;
-            }
-        };
-        for entry in entries.flatten() {
-            // A file can disappear after the folder was read. Links are skipped, because their targets may be outside
-            // the folder.
-            let Ok(metadata) = entry.metadata() else {
-                continue;
-            };
-            if metadata.is_symlink() {
-                continue;
-            }
-            match restrict_entry(&entry.path(), &metadata) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => failed = Err(error),
-                Ok(()) | Err(_) => {}
-            }
-            if metadata.is_dir() {
-                folders.push(entry.path());
-            }
-        }
-    }
-    failed
-}
-
-fn restrict_entry(path: &Path, metadata: &Metadata) -> io::Result<()> {
-    let mode = metadata.mode() & 0o7777;
-    if mode & GROUP_AND_OTHERS == 0 {
-        return Ok(());
-    }
-    fs::set_permissions(path, Permissions::from_mode(mode & !GROUP_AND_OTHERS))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
 
     use super::*;
 
     #[test]
-    fn a_folder_of_an_older_version_is_closed_to_others() {
+    fn an_existing_folder_is_closed_to_others() {
         let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("data");
-        fs::create_dir_all(data.join("raft/log")).unwrap();
-        let outside = folder.path().join("outside");
-        let files = [
-            data.join("admin"),
-            data.join("raft/log/db"),
-            outside.clone(),
-        ];
-        for file in &files {
-            fs::write(file, "x").unwrap();
-            fs::set_permissions(file, Permissions::from_mode(0o644)).unwrap();
-        }
-        symlink(&outside, data.join("link")).unwrap();
-        fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
-        restrict_access(&data);
-        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
-        for (path, expected) in [
-            (data.clone(), 0o700),
-            (data.join("raft"), 0o700),
-            (data.join("raft/log"), 0o700),
-            (files[0].clone(), 0o600),
-            (files[1].clone(), 0o600),
-            (outside, 0o644),
-        ] {
-            assert_eq!(mode(&path), expected, "{}", path.display());
-        }
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+        restrict_access(folder.path());
+        assert_eq!(fs::metadata(folder.path()).unwrap().mode() & 0o777, 0o700);
     }
 
     #[test]

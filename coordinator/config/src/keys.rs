@@ -196,7 +196,7 @@ static FIRST_KEYS: &[Key] = &[
         |c, v| put(&mut c.node.data_dir, path(v)),
     ),
     one(
-        "libra.node.guard",
+        "libra.node.watchdog",
         "true",
         "A second process that reports a crash of this node to the others at once, and restarts it",
         |c, v| put(&mut c.node.watchdog, flag(v)),
@@ -345,10 +345,11 @@ static OTHER_KEYS: &[Key] = &[
         "Number of nodes that store each result, at most all nodes",
         |c, v| put(&mut c.results.replicas, whole(v, 1, 100)),
     ),
-    unset(
+    one(
         "libra.results.reuse",
-        "Whether equal queries share a result while nothing has changed; default: true in a new cluster",
-        |c, v| put(&mut c.results.reuse, flag(v).map(Some)),
+        "true",
+        "Whether equal queries share a result while nothing has changed",
+        |c, v| put(&mut c.results.reuse, flag(v)),
     ),
     one(
         "libra.history.days",

@@ -27,8 +27,8 @@ pub struct PortRow {
     pub advertise: Option<(&'static str, &'static str)>,
     /// Whether other nodes connect to this port. If so, the port presents the certificate for nodes, not for users.
     pub is_for_nodes: bool,
-    /// Whether a node starts without this port if the default address is in use. True for ports that earlier versions
-    /// did not have: after an upgrade, a node must still start with its old configuration.
+    /// Whether a node starts without this port if the default address is in use. So a protocol that nobody has asked
+    /// for cannot keep a node from starting.
     pub is_optional: bool,
 }
 

@@ -142,8 +142,8 @@ pub struct Results {
     pub retention_statements: u32,
     /// Number of nodes that store each result.
     pub replicas: u32,
-    /// Whether equal queries share their results. `None` = nobody has chosen.
-    pub reuse: Option<bool>,
+    /// Whether equal queries share their results.
+    pub reuse: bool,
 }
 
 /// Limits of the history, which keeps ended statements without their results.
@@ -444,7 +444,7 @@ impl Node {
 }
 
 impl Config {
-    /// Whether the old keys make the server group `default` exclusive: each session gets a server of its own.
+    /// Whether `session.mode` and `spark.launch` make the server group `default` exclusive: each session gets a server of its own.
     pub fn is_default_exclusive(&self) -> bool {
         self.session.mode == Mode::Isolated && self.spark.launch.master.is_some()
     }

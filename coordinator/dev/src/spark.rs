@@ -153,8 +153,8 @@ const DEFAULT_PORT: u16 = 15_002;
 
 /// Removes the data of the last start, and writes the server's files. Returns the path of the log.
 fn prepare(folder: &Path, conf: &BTreeMap<String, String>) -> std::io::Result<PathBuf> {
-    // The tables are in the folder of the metastore. The folders that are removed here are left from earlier versions,
-    // or from a catalog in memory.
+    // The tables are in the folder of the metastore. The folders that are removed here are left from a catalog
+    // in memory.
     for old in ["warehouse", "local", "artifacts", "metastore_db"] {
         remove(&folder.join(old))?;
     }

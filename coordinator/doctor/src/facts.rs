@@ -38,7 +38,7 @@ pub enum Reply {
     },
     /// Neither this machine nor another node can reach the node.
     Nothing { reason: String },
-    /// The node is alive, but the console has no diagnosis: it has not asked yet, or the node is too old to answer.
+    /// The node is alive, but the console has no diagnosis: it has not asked yet.
     Unknown,
 }
 

@@ -132,7 +132,7 @@ pub struct ListedDriver {
 }
 
 /// A place where drivers run. In all methods, `id` is [`LaunchSpec::id`], and `submission` is what [`Self::submit`] has
-/// returned, possibly on another node or in an older version of Libra.
+/// returned, possibly on another node.
 #[async_trait]
 pub trait Launcher: Send + Sync {
     /// Starts a driver. Returns the id that the cluster manager has given to it.

@@ -26,9 +26,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 /// `libra.bootstrap-token`. Later, on every node, creates a new token if a file requests one. This task ends if the
 /// cluster needs no tokens.
 ///
-/// A token from the configuration is also stored in the registry. So the cluster still requires tokens after the
-/// setting has been removed.
-///
 /// **Invariant:** a token is written to its file before the registry has it. After a crash between the two, the token
 /// in the file is not valid, and the next leader creates another one.
 pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
@@ -50,8 +47,7 @@ pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
         } else if !has_warned {
             has_warned = true;
             tracing::warn!(
-                "whoever reaches this node may do everything; to change that: libra admin tokens create \
-                 --user NAME --role admin"
+                "whoever reaches this node may do everything; to change that, set libra.security.authentication to token"
             );
         }
         sleep(CHECK_INTERVAL).await;

@@ -78,9 +78,7 @@ impl Leader {
                     .count()
                     > 1
         };
-        let names = registry
-            .server_group_names()
-            .filter(|it| registry.has_server_groups() && has_choice(it));
+        let names = registry.server_group_names().filter(has_choice);
         let read = |name| {
             (
                 name,

@@ -83,7 +83,7 @@ pub(super) struct ServeArguments {
     pub(super) config: ConfigArguments,
     /// `libra serve` starts itself with this argument: the new process is the coordinator, the old one its watchdog.
     /// The name must stay: after an upgrade, a running watchdog of the old version starts the new program.
-    #[arg(long = "guarded", hide = true)]
+    #[arg(long, hide = true)]
     pub(super) has_watchdog: bool,
     /// Only checks the configuration: exit code 0 if it is valid, 2 if not.
     #[arg(long)]

@@ -142,9 +142,8 @@ pub async fn run(
     let environment = Environment::bind(&config, lock).await?;
     let folder = config.node.data_dir.clone();
     let started = |raft, service| {
-        // Only now is it certain that the folder belongs to Libra. Restricting access to many files is slow, so it runs
-        // in the background.
-        tokio::task::spawn_blocking(move || data_folder::restrict_access(&folder));
+        // Only now is it certain that the folder belongs to Libra.
+        data_folder::restrict_access(&folder);
         started(raft, service);
     };
     Box::pin(run_in(config, environment, started, shutdown)).await

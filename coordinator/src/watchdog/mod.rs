@@ -48,7 +48,7 @@ pub fn crash_report(service: &BackgroundService, to: NodeId) -> ReportCrashReque
 }
 
 /// Argument of `libra serve` for a coordinator that has a watchdog.
-const HAS_WATCHDOG_ARGUMENT: &str = "--guarded";
+const HAS_WATCHDOG_ARGUMENT: &str = "--has-watchdog";
 
 /// Maximum time that a restart waits for the other nodes to confirm the crash report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(100);

@@ -101,7 +101,27 @@ const OTHER_HEADERS: [&str; 8] = [
     "libra-certified-bin",
 ];
 
-/// Once the cluster has statements, it must not be mistaken for one of an old version, which needed no tokens.
+#[tokio::test]
+async fn a_public_node_requires_tokens_even_if_its_cluster_has_run_without() {
+    let mut config = Config::default();
+    let http = "10.0.0.1:8080".parse().unwrap();
+    config.node.listen.insert(Port::Http, http);
+    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+    node.make_session("default").await;
+    node.propose(Kind::Submit(libra_proto::registry::Submit {
+        session_id: "default".to_owned(),
+        user: "anonymous".to_owned(),
+        pool: "default".to_owned(),
+        code: "SELECT 1".to_owned(),
+        operation_id: "operation".to_owned(),
+        ..Default::default()
+    }))
+    .await;
+    assert_eq!(node.service.view(|it| it.active_statements().count()), 1);
+    let refused = node.client.get("/api/v1/statements").await;
+    refused.assert_problem(401, "unauthenticated");
+}
+
 #[tokio::test]
 async fn a_cluster_with_a_chosen_token_stays_closed() {
     let mut config = Config::default();

@@ -77,7 +77,7 @@ async fn a_token_for_a_user_of_libra_itself_opens_nothing() {
     for name in ["admin", "bootstrap", "anonymous", "libra"] {
         let answer = me(&node, &issuer.token(name, &json!({}))).await;
         answer.assert_problem(401, "unauthenticated");
-        // A token that an older version has issued.
+        // The service issues no such token, so the test puts it into the registry.
         let record = TokenRecord {
             id: format!("of-{name}"),
             hash: Sha256::digest("secret").to_vec(),

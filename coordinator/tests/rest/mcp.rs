@@ -3,7 +3,6 @@
 use jsonwebtoken::{Algorithm, Header, encode};
 use libra_config::{Authentication, Config, Jwt, McpMode};
 use libra_proto::registry::Mode;
-use libra_proto::types::MCP_LEVEL;
 use libra_rest::HttpOptions;
 use serde_json::{Value, json};
 
@@ -152,7 +151,7 @@ async fn a_wrong_call_is_an_answer_that_says_what_is_allowed() {
 }
 
 #[tokio::test]
-async fn the_setting_selects_the_tools_and_older_nodes_hold_them_back() {
+async fn the_setting_selects_the_tools() {
     for (mcp, count) in [
         (McpMode::Off, None),
         (McpMode::Read, Some(5)),
@@ -162,19 +161,11 @@ async fn the_setting_selects_the_tools_and_older_nodes_hold_them_back() {
             mcp,
             ..Config::default()
         };
-        let node =
-            TestNode::start_at_level(Mode::Shared, HttpOptions::default(), config, MCP_LEVEL - 1)
-                .await;
+        let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
         let listed = send(&node.client, "tools/list", json!({}), &[]).await;
         assert_eq!(
             listed.json["result"]["tools"].as_array().map(Vec::len),
             count
-        );
-        assert!(
-            count.is_none()
-                || error_of(&node.client, "tables", json!({}))
-                    .await
-                    .contains("all nodes")
         );
     }
 }

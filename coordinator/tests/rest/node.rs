@@ -10,10 +10,10 @@ use libra_actors::ports::{ResultPart, ResultStorePort};
 use libra_actors::spark::Endpoint;
 use libra_config::Config;
 use libra_proto::registry::{
-    Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
-    PoolRecord, PutSettings, RaiseFeatureLevel, RegisterNode, ResetSession, ResultManifest, Retire,
-    SchedulingMode, SeedPools, SessionClosed, Settings, StatementError, StatementRecord,
-    StatementState, applied, command::Kind,
+    Applied, Command, CreateSession, DefaultSession, Finish, Incarnation, Mode, NodeRecord,
+    OpenSession, PoolRecord, PutSettings, RegisterNode, ResetSession, ResultManifest, Retire,
+    RightsMode, SchedulingMode, SeedPools, SessionClosed, Settings, StatementError,
+    StatementRecord, StatementState, applied, command::Kind,
 };
 use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
@@ -54,6 +54,15 @@ pub(crate) fn settings(mode: Mode) -> Settings {
         scheduler_mode: SchedulingMode::Fair.into(),
         retention_ms: 60_000,
         retention_statements: 1_000,
+        result_replicas: 1,
+        client_sessions: 1_000,
+        streaming_queries: 20,
+        key_retention_ms: 86_400_000,
+        user_share: 1_000,
+        rights: RightsMode::Off.into(),
+        running_batches: 4,
+        uploaded_bytes: 10 << 30,
+        default_session: DefaultSession::Shared.into(),
         ..Settings::default()
     }
 }
@@ -77,17 +86,7 @@ impl TestNode {
     }
 
     /// Starts a node with this configuration.
-    pub(crate) async fn start_as(mode: Mode, options: HttpOptions, config: Config) -> Self {
-        Self::start_at_level(mode, options, config, FEATURE_LEVEL).await
-    }
-
-    /// Starts a node whose cluster has this feature level, as during an upgrade.
-    pub(crate) async fn start_at_level(
-        mode: Mode,
-        options: HttpOptions,
-        mut config: Config,
-        level: u32,
-    ) -> Self {
+    pub(crate) async fn start_as(mode: Mode, options: HttpOptions, mut config: Config) -> Self {
         // The tests launch the drivers of batches.
         let master = config.batches.master.take();
         config.batches.master = master.or(Some("spark://127.0.0.1:1".to_owned()));
@@ -134,11 +133,11 @@ impl TestNode {
             results,
             _dir: dir,
         };
-        node.register(mode, level).await;
+        node.register(mode).await;
         node
     }
 
-    async fn register(&self, mode: Mode, level: u32) {
+    async fn register(&self, mode: Mode) {
         let node = NodeRecord {
             node_id: 1,
             http: "127.0.0.1:8080".to_owned(),
@@ -147,8 +146,6 @@ impl TestNode {
             ..NodeRecord::default()
         };
         self.propose(Kind::RegisterNode(RegisterNode { node: Some(node) }))
-            .await;
-        self.propose(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }))
             .await;
         let put = PutSettings {
             settings: Some(settings(mode)),

@@ -7,7 +7,6 @@ use libra_proto::registry::{
     SeedEndpoints, ServerAction, ServerRecord, ServerState, SessionObject, SessionStateChange,
 };
 use libra_proto::secrets::REDACTED;
-use libra_proto::types::SERVER_GROUPS_LEVEL;
 use libra_rest::HttpOptions;
 use libra_service::{
     FieldChanges, OtherSettings, end_failed_server, endpoints_of_file, put_server,
@@ -191,37 +190,13 @@ async fn changes_at_the_same_time_do_not_undo_each_other() {
 }
 
 #[tokio::test]
-async fn the_default_group_follows_the_old_keys_while_it_has_no_settings() {
+async fn the_default_group_follows_the_session_mode_while_it_has_no_settings() {
     let node = node_with("{}").await;
     let (client, path) = (&node.client, "/api/v1/server-groups/default");
     assert_eq!(client.get(path).await.json["kind"], "exclusive");
     assert_eq!(client.put(path, "{}").await.json["kind"], "elastic");
     assert_eq!(client.delete(path).await.status, 204);
     assert_eq!(client.get(path).await.json["kind"], "exclusive");
-    node.stop().await;
-}
-
-#[tokio::test]
-async fn during_an_upgrade_groups_can_be_read_but_not_changed() {
-    let node = TestNode::start_at_level(
-        Mode::Shared,
-        HttpOptions::default(),
-        launching(),
-        SERVER_GROUPS_LEVEL - 1,
-    )
-    .await;
-    let client = &node.client;
-    let listed = client.get("/api/v1/server-groups").await.json;
-    assert_eq!(listed["serverGroups"][0]["kind"], "fixed");
-    let replace = "/api/v1/server-groups/default/replace";
-    for refused in [
-        client.put(BI, "{}").await,
-        client.delete(BI).await,
-        client.post(replace, "").await,
-    ] {
-        refused.assert_problem(409, "feature-level");
-        assert!(refused.text().contains("until all nodes run this version"));
-    }
     node.stop().await;
 }
 
@@ -258,7 +233,7 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
 
     client.patch(POOL, r#"{"serverGroup": "default"}"#).await;
     let stored = node.service.view(|it| it.pool("interactive").cloned());
-    assert_eq!(stored.unwrap().server_group, "", "as older nodes have it");
+    assert_eq!(stored.unwrap().server_group, "");
     assert_eq!(client.delete(BI).await.status, 204);
     client
         .get(BI)

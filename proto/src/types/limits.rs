@@ -9,10 +9,9 @@ const WHOLE: u64 = 1_000;
 const RESERVE_DIVISOR: u64 = 10;
 
 /// How much of `limit` one user can hold, at least 1. `share` is the setting `libra.limits.user-share`, in thousandths.
-/// 0 = not set: one user can hold everything.
 pub fn user_share(limit: u64, share: u64) -> u64 {
     match share {
-        0 | WHOLE.. => limit,
+        WHOLE.. => limit,
         share => limit.saturating_mul(share).div_ceil(WHOLE).max(1),
     }
 }
@@ -30,7 +29,6 @@ mod tests {
     fn a_user_gets_a_part_of_a_limit_and_at_least_one() {
         for (limit, share, expected) in [
             (10, 500, 5),
-            (10, 0, 10),
             (10, 1_000, 10),
             (3, 500, 2),
             (1, 500, 1),

@@ -28,7 +28,7 @@ pub fn group_name(stored: &str) -> &str {
     }
 }
 
-/// The opposite of [`group_name`]. Records of the group `default` stay as older nodes have them.
+/// The opposite of [`group_name`]. Records leave the name of the group `default` empty.
 pub fn stored_group(name: &str) -> String {
     if name == DEFAULT_GROUP { "" } else { name }.to_owned()
 }

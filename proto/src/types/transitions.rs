@@ -105,12 +105,9 @@ impl SessionState {
 }
 
 impl NodeState {
-    /// Whether the node can get new sessions. Old registries contain no states of nodes. Their nodes count as up.
+    /// Whether the node can get new sessions.
     pub fn is_up(self) -> bool {
-        match self {
-            Self::Unspecified | Self::Up => true,
-            Self::Down | Self::Draining => false,
-        }
+        self == Self::Up
     }
 
     /// Whether the node is running, so that its data is available.

@@ -23,12 +23,7 @@ impl UserRecord {
 
     /// The groups that Libra keeps and those that were last seen, sorted.
     pub fn all_groups(&self) -> Vec<String> {
-        sorted_names(
-            self.groups
-                .iter()
-                .chain(&self.own_groups)
-                .chain(self.external_groups()),
-        )
+        sorted_names(self.own_groups.iter().chain(self.external_groups()))
     }
 
     /// What the user may do while absent: in their views. `admins` are the administrators of the configuration.
@@ -72,7 +67,7 @@ impl GroupSource {
     /// The name in the APIs.
     pub fn label(self) -> &'static str {
         match self {
-            Self::Unspecified => "earlier login",
+            Self::Unspecified => "unknown",
             Self::IdentityProvider => "identity provider",
             Self::Ldap => "LDAP",
             Self::Certificate => "certificate",

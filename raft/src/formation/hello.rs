@@ -194,7 +194,7 @@ mod tests {
         type Spoil = fn(&mut wire::HelloResponse);
         let cases: [(u64, &str, Spoil, bool); 7] = [
             (1, "s1", |_| {}, true),
-            // This member's group was formed by an old version, which did not record ids of stores.
+            // This member was added before its first start, so its store is not known.
             (3, "s3", |_| {}, true),
             (1, "s9", |_| {}, false),
             (4, "s4", |_| {}, false),

@@ -14,8 +14,8 @@ use libra_proto::raft::raft_client::RaftClient;
 use libra_proto::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use crate::groups::{MAX_GROUP_COMMANDS, groups};
 
@@ -41,44 +41,34 @@ pub(crate) struct CommandStream {
 #[derive(Debug)]
 struct Open {
     leader: NodeId,
-    /// `None` if the leader runs an old version, which does not accept streams of commands.
-    commands: Option<mpsc::Sender<Sent>>,
+    commands: mpsc::Sender<Sent>,
 }
 
 impl CommandStream {
-    /// Sends a command to the leader and waits for the answer; `None` if the leader does not accept streams of
-    /// commands.
+    /// Sends a command to the leader and waits for the answer.
     pub(crate) async fn propose(
         &self,
         leader: NodeId,
         client: &RaftClient<Channel>,
         request: wire::ProposeRequest,
-    ) -> Option<Answer> {
-        let commands = self.to(leader, client)?;
+    ) -> Answer {
+        let commands = self.to(leader, client);
         let (answer, answered) = oneshot::channel();
         // If the queue is closed, `answer` is dropped, and `answered` fails.
         let _ = commands.send((request, answer)).await;
         let not_sent = |_| Err(Status::failed_precondition("not sent"));
-        let answer = answered.await.unwrap_or_else(not_sent);
-        let is_unknown = |refused: &Status| refused.code() == Code::Unimplemented;
-        if answer.as_ref().is_err_and(is_unknown) {
-            let commands = None;
-            *self.open.lock() = Some(Open { leader, commands });
-            return None;
-        }
-        Some(answer)
+        answered.await.unwrap_or_else(not_sent)
     }
 
-    fn to(&self, leader: NodeId, client: &RaftClient<Channel>) -> Option<mpsc::Sender<Sent>> {
+    fn to(&self, leader: NodeId, client: &RaftClient<Channel>) -> mpsc::Sender<Sent> {
         let mut open = self.open.lock();
         if let Some(Open { commands, .. }) = open.as_ref().filter(|it| it.leader == leader)
-            && commands.as_ref().is_none_or(|it| !it.is_closed())
+            && !commands.is_closed()
         {
             return commands.clone();
         }
         let (commands, queue) = mpsc::channel(MAX_QUEUED_COMMANDS);
         tokio::spawn(run_stream(client.clone(), queue));
-        let commands = Some(commands);
         open.insert(Open { leader, commands }).commands.clone()
     }
 }

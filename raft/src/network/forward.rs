@@ -69,10 +69,8 @@ pub(crate) async fn propose(
     };
     let proposing = async {
         // The trace context is in the headers of a call, so each traced command needs a call of its own.
-        if !trace::is_on()
-            && let Some(answer) = stream.propose(leader, &client, request.clone()).await
-        {
-            return answer;
+        if !trace::is_on() {
+            return stream.propose(leader, &client, request).await;
         }
         let mut request = Request::new(request);
         trace::inject(request.metadata_mut());

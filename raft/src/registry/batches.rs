@@ -15,10 +15,6 @@ use super::state::Registry;
 
 /// A launch's `waits_for` begins with this text while the cluster manager does not answer.
 pub const WAITS_FOR_ANSWER: &str = "an answer of Spark's cluster manager";
-/// Maximum number of batches whose drivers start or run, unless the settings contain another limit.
-const DEFAULT_RUNNING_BATCHES: u32 = 4;
-/// Maximum size of all uploaded files, in bytes, unless the settings contain another limit.
-const DEFAULT_UPLOADED_BYTES: u64 = 10 << 30;
 /// Maximum size of the programs of all ended batches, in bytes. Beyond this, the oldest batches are removed early.
 const MAX_ENDED_BYTES: u64 = 128 << 20;
 /// Minimum time from the end of a batch until it can be removed early, in milliseconds.
@@ -131,19 +127,13 @@ impl Registry {
     /// Maximum number of batches that are starting or running.
     pub fn max_launched_batches(&self) -> u64 {
         let settings = self.records.settings.unwrap_or_default();
-        match settings.running_batches {
-            0 => DEFAULT_RUNNING_BATCHES.into(),
-            limit => limit.into(),
-        }
+        settings.running_batches.into()
     }
 
     /// Maximum size of all uploaded files, in bytes.
     pub(super) fn max_uploaded_bytes(&self) -> u64 {
         let settings = self.records.settings.unwrap_or_default();
-        match settings.uploaded_bytes {
-            0 => DEFAULT_UPLOADED_BYTES,
-            limit => limit,
-        }
+        settings.uploaded_bytes
     }
 
     /// Number of queued batches in the pool: of all users, or of one.

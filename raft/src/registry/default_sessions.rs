@@ -46,7 +46,7 @@ pub(super) fn is_of_thrift(session: &SessionRecord) -> bool {
 }
 
 impl Registry {
-    /// The value of `session.default`. Unspecified if nobody has chosen one, and in ISOLATED mode.
+    /// The value of `session.default`. Unspecified in ISOLATED mode.
     pub fn default_session(&self) -> DefaultSession {
         let shared = self.settings().filter(|it| it.mode() == Mode::Shared);
         shared.map_or(DefaultSession::Unspecified, |it| it.default_session())

@@ -197,15 +197,10 @@ impl Registry {
         unused_reserve: u32,
     ) -> PoolDemand {
         let eligible = if pool.paused { 0 } else { usage.eligible.len() };
-        let max_running = if self.has_cluster_limit(pool) {
-            Some(
-                usage
-                    .taken
-                    .saturating_add(self.room_to_assign(endpoint, pool)),
-            )
-        } else {
-            (pool.max_running != 0).then_some(pool.max_running)
-        };
+        let max_running = (pool.max_running != 0).then(|| {
+            let room = self.room_to_assign(endpoint, pool);
+            usage.taken.saturating_add(room)
+        });
         PoolDemand {
             name: pool.name.clone(),
             weight: pool.weight,

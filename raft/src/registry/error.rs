@@ -4,8 +4,6 @@ use libra_proto::registry::{Rejection, RejectionCode};
 use libra_proto::types::InvalidId;
 use thiserror::Error;
 
-use super::records::OLDEST_LEVEL;
-
 /// Why a snapshot cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RestoreError {
@@ -17,12 +15,6 @@ pub enum RestoreError {
     SecondHeader,
     #[error("snapshot has feature level {found}, this version understands up to {known}")]
     TooNew { found: u32, known: u32 },
-    #[error(
-        "snapshot has feature level {found}, this version needs {oldest} or more: run the version before this one, \
-         take a snapshot with `libra admin snapshot`, then start this version",
-        oldest = OLDEST_LEVEL
-    )]
-    TooOld { found: u32 },
     /// The snapshot has a record of a kind that this version of Libra does not know.
     #[error("snapshot record {position} is of a kind that is not known here")]
     UnknownKind {

@@ -8,7 +8,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use libra_proto::registry::{BatchRecord, StatementRecord, StatementSource};
-use libra_proto::types::{BatchId, JobId, MCP_LEVEL};
+use libra_proto::types::{BatchId, JobId};
 
 use super::indexes::Target;
 use super::records::{PastKey, Submission};
@@ -19,8 +19,6 @@ use super::state::Registry;
 const MAX_PAST_KEYS: usize = 1_000_000;
 /// How long a derived key holds after the end of its statement, in milliseconds.
 const DERIVED_KEY_MS: u64 = 600_000;
-/// How long Idempotency-Keys of removed statements and batches are kept by default, in milliseconds: one day.
-const DEFAULT_KEY_RETENTION_MS: u64 = 86_400_000;
 
 /// The Idempotency-Key was used with another request body before.
 pub(super) struct OtherBody;
@@ -122,11 +120,7 @@ impl Registry {
     /// oldest ones.
     pub(super) fn forget_old_keys(&mut self, now_ms: u64) {
         let settings = self.records.settings.unwrap_or_default();
-        let kept_ms = match settings.key_retention_ms {
-            0 => DEFAULT_KEY_RETENTION_MS,
-            kept_ms if self.feature_level() >= MCP_LEVEL => kept_ms.max(DERIVED_KEY_MS),
-            kept_ms => kept_ms,
-        };
+        let kept_ms = settings.key_retention_ms.max(DERIVED_KEY_MS);
         loop {
             let are_too_many = self.records.past_keys.len() > MAX_PAST_KEYS;
             let oldest = self.records.past_keys.first_entry();

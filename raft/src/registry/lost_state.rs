@@ -4,7 +4,7 @@
 //! about the loss: it refuses the user's next statement, once.
 
 use libra_proto::registry::{LostState, SessionRecord, StatementError};
-use libra_proto::types::{ErrorClass, SERVER_GROUPS_LEVEL};
+use libra_proto::types::ErrorClass;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of users in a session record. Beyond this, the earliest users are forgotten.
@@ -46,14 +46,9 @@ pub(super) fn record_loss(session: &mut SessionRecord, reason: &str, now: u64) {
 }
 
 /// Records that the session begins anew. So it also loses the state that only the registry has, because it is parked or
-/// between two servers. `level` is the registry's feature level.
-pub(super) fn record_new_beginning(
-    session: &mut SessionRecord,
-    reason: &str,
-    now: u64,
-    level: u32,
-) {
-    if session.incarnation.is_some() || session.keeps_state && level >= SERVER_GROUPS_LEVEL {
+/// between two servers.
+pub(super) fn record_new_beginning(session: &mut SessionRecord, reason: &str, now: u64) {
+    if session.incarnation.is_some() || session.keeps_state {
         lose_all(session, reason, now);
     }
 }

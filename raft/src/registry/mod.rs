@@ -34,7 +34,6 @@ mod state;
 mod statement_limits;
 mod update;
 mod users;
-mod users_upgrade;
 mod waiting;
 
 #[cfg(any(test, feature = "simulation"))]
@@ -47,10 +46,7 @@ pub use cluster::{UnderReplicated, UnderReplicatedPage};
 pub use default_sessions::{default_session_name, is_shared_default};
 pub use error::RestoreError;
 pub use queries::{PoolLoad, StatementCounts, Totals};
-pub use records::{
-    DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, LIVY_LEVEL, OLDEST_LEVEL, RESTORED_TOKENS_LEVEL,
-    SHARED_SESSION, holds_slot, session_key,
-};
+pub use records::{FEATURE_LEVEL, SHARED_SESSION, holds_slot, session_key};
 pub use servers::SessionDemand;
 pub use state::Registry;
 pub use waiting::{WaitReason, Waiting};

@@ -10,7 +10,7 @@ use libra_proto::registry::{CleanupRecord, PoolRecord, SchedulingMode};
 use libra_proto::types::JobId;
 
 use super::indexes::PoolUsage;
-use super::records::{POOL_LIMIT_LEVEL, is_open};
+use super::records::is_open;
 use super::state::Registry;
 
 /// Number of ended statements that are considered to find out who was served last.
@@ -28,11 +28,6 @@ struct Claim<'a> {
 }
 
 impl Registry {
-    /// Whether the pool has a limit that holds in the whole cluster.
-    pub(super) fn has_cluster_limit(&self, pool: &PoolRecord) -> bool {
-        pool.max_running != 0 && self.feature_level() >= POOL_LIMIT_LEVEL
-    }
-
     /// How many more statements the pool may run on the endpoint. The endpoint's free slots do not matter.
     pub(super) fn room_in_pool(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
         if pool.paused {
@@ -41,13 +36,7 @@ impl Registry {
         if pool.max_running == 0 {
             return u32::MAX;
         }
-        if self.has_cluster_limit(pool) {
-            return self.room_in_cluster(pool, Some(endpoint));
-        }
-        let found = self.index.endpoints.get(endpoint);
-        let usage = found.and_then(|found| found.pools.get(&pool.name));
-        pool.max_running
-            .saturating_sub(usage.map_or(0, |usage| usage.taken))
+        self.room_in_cluster(pool, Some(endpoint))
     }
 
     /// The pool's kept slots that count towards its limit on the endpoint.
@@ -66,8 +55,7 @@ impl Registry {
     /// server may be dead then, and would never confirm that the slot is free.
     fn counts_everywhere(&self, kept: &CleanupRecord) -> bool {
         let session = self.records.sessions.get(&kept.session_id);
-        self.feature_level() >= POOL_LIMIT_LEVEL
-            && session.is_some_and(|session| is_open(session) && session.endpoint == kept.endpoint)
+        session.is_some_and(|session| is_open(session) && session.endpoint == kept.endpoint)
     }
 
     /// The pool's limit without the slots that it holds. Kept slots that count only on their own endpoint are subtracted
@@ -92,9 +80,7 @@ impl Registry {
 
     /// The room in the pool that no waiting statement needs, on any endpoint. `None` if there is no limit in the cluster.
     pub(super) fn unclaimed_room(&self, pool: &str) -> Option<u32> {
-        let limited = self
-            .pool(pool)
-            .filter(|pool| self.has_cluster_limit(pool))?;
+        let limited = self.pool(pool).filter(|pool| pool.max_running != 0)?;
         let room = self.room_in_cluster(limited, None);
         let claimed: usize = self
             .claims(limited)
@@ -114,7 +100,7 @@ impl Registry {
     pub fn endpoints_waiting_for_pools(&self) -> Vec<String> {
         let pools = self
             .pools()
-            .filter(|pool| !pool.paused && self.has_cluster_limit(pool));
+            .filter(|pool| !pool.paused && pool.max_running != 0);
         let with_room = pools.filter(|pool| self.room_in_cluster(pool, None) > 0);
         let waiting = with_room.flat_map(|pool| self.waiting_in_pool(&pool.name));
         waiting.map(|(endpoint, _)| endpoint.to_owned()).collect()
@@ -126,7 +112,7 @@ impl Registry {
     /// that runs the fewest statements of the pool, then the one that was served least recently.
     pub(super) fn room_to_assign(&self, endpoint: &str, pool: &PoolRecord) -> u32 {
         let own_room = self.room_in_pool(endpoint, pool);
-        if own_room == 0 || !self.has_cluster_limit(pool) {
+        if own_room == 0 || pool.max_running == 0 {
             return own_room;
         }
         let room = self.room_in_cluster(pool, None);

@@ -15,9 +15,6 @@ use super::indexes::SessionJobs;
 use super::records::{MAX_INLINE_BYTES, forwarded_key, holds_slot};
 use super::state::Registry;
 
-/// Maximum number of client sessions in SHARED mode, unless the settings contain another limit.
-const DEFAULT_CLIENT_SESSIONS: u64 = 1_000;
-
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StatementCounts {
     pub queued: u64,
@@ -90,11 +87,6 @@ impl Registry {
 
     pub fn pool(&self, name: &str) -> Option<&PoolRecord> {
         self.records.pools.get(name)
-    }
-
-    /// Whether any statement was ever accepted.
-    pub fn has_accepted_statements(&self) -> bool {
-        self.records.last_job != 0
     }
 
     /// The id of the statement that was accepted last; number 0 if there is none.
@@ -185,7 +177,7 @@ impl Registry {
     pub fn max_live_sessions(&self) -> usize {
         match self.settings() {
             Some(settings) if settings.mode() == Mode::Shared => {
-                usize::from(self.has_shared_session()) + client_limit(settings) as usize
+                usize::from(self.has_shared_session()) + settings.client_sessions as usize
             }
             Some(settings) => settings.max_sessions as usize,
             None => 0,
@@ -417,13 +409,5 @@ impl Registry {
         jobs.into_iter()
             .flatten()
             .filter_map(|job| self.records.statements.get(job))
-    }
-}
-
-/// Maximum number of client sessions in SHARED mode.
-pub(super) fn client_limit(settings: &Settings) -> u64 {
-    match settings.client_sessions {
-        0 => DEFAULT_CLIENT_SESSIONS,
-        limit => limit.into(),
     }
 }

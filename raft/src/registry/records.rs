@@ -10,16 +10,9 @@ use libra_proto::registry::{
     ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
     SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
 };
-pub(super) use libra_proto::types::POOL_LIMIT_LEVEL;
+pub use libra_proto::types::FEATURE_LEVEL;
 use libra_proto::types::{BatchId, JobId};
-pub use libra_proto::types::{
-    DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, LIVY_LEVEL, OLDEST_LEVEL, RESTORED_TOKENS_LEVEL,
-};
 use xxhash_rust::xxh3::xxh3_128;
-
-/// A feature level above all levels that this build knows, for tests.
-#[cfg(test)]
-pub(super) const TEST_LEVEL: u32 = FEATURE_LEVEL + 1;
 
 /// Maximum number of resets that a session record keeps.
 pub(super) const MAX_RESETS: usize = 100;
@@ -82,7 +75,7 @@ pub(super) struct Records {
     pub(super) cleanups: BTreeMap<JobId, CleanupRecord>,
     /// The Spark processes that have asked for locks of tables, by their ids.
     pub(super) lock_owners: BTreeMap<String, LockOwner>,
-    /// `None` below the feature level of locks.
+    /// `None` until the first settings are committed.
     pub(super) folder_versions: Option<FolderVersions>,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,

@@ -14,7 +14,7 @@ const MAX_FOLLOWED_POOLS: usize = 8;
 impl Registry {
     /// Whether the cluster reuses results.
     pub fn reuses_results(&self) -> bool {
-        self.settings().is_some_and(|it| it.reuse_results())
+        self.settings().is_some_and(|it| it.reuse_results)
     }
 
     /// What the plug-in gets with a query. `None` if the statement takes no part in reuse.

@@ -13,15 +13,14 @@ use libra_proto::registry::{
     Settings, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord, Written,
 };
 use libra_proto::types::{
-    BatchId, DEFAULT_GROUP, ErrorClass, JobId, USERS_LEVEL, parked_endpoint, sorted_names,
+    BatchId, DEFAULT_GROUP, ErrorClass, JobId, parked_endpoint, sorted_names,
 };
 use uuid::Uuid;
 
 use super::error::reject;
 use super::lost_state;
 use super::placement::{Load, place};
-use super::records::{MAX_RESETS, RESTORED_TOKENS_LEVEL, Records, has_ended};
-use super::users_upgrade::take_over_groups;
+use super::records::{MAX_RESETS, Records, has_ended};
 
 /// Sessions restored from a backup give this as the reason for their reset.
 const RESTORE_REASON: &str = "restored from a backup";
@@ -44,12 +43,9 @@ pub(super) struct Plan<'a> {
 /// records that the new cluster had before the restore.
 pub(super) fn revive(
     present: &Records,
-    mut backup: Records,
+    backup: Records,
     plan: &Plan,
 ) -> Result<(Records, Restored), Rejection> {
-    if backup.feature_level < USERS_LEVEL && present.feature_level >= USERS_LEVEL {
-        take_over_groups(&mut backup, plan.now);
-    }
     let mut summary = Restored {
         sessions: backup.sessions.len() as u64,
         statements: backup.statements.len() as u64,
@@ -126,9 +122,6 @@ fn users(
     present: &Records,
     mut users: BTreeMap<String, UserRecord>,
 ) -> BTreeMap<String, UserRecord> {
-    if present.feature_level < USERS_LEVEL {
-        return users;
-    }
     for (name, new) in &present.users {
         let user = users.entry(name.clone()).or_insert_with(|| new.clone());
         user.own_groups = sorted_names(user.own_groups.iter().chain(&new.own_groups));
@@ -147,9 +140,6 @@ fn tokens(
     backup: BTreeMap<String, TokenRecord>,
 ) -> BTreeMap<String, TokenRecord> {
     let mut tokens = present.tokens.clone();
-    if present.feature_level < RESTORED_TOKENS_LEVEL {
-        return tokens;
-    }
     for (id, token) in backup {
         // The bootstrap token has the same id in each cluster, but may have another secret.
         let known = tokens.entry(id).or_insert_with(|| token.clone());
@@ -384,7 +374,7 @@ impl Revival<'_> {
         let next = Uuid::new_v5(&seed, session.session_id.as_bytes()).to_string();
         let now = self.plan.now;
         session.set_state(SessionState::Starting);
-        lost_state::record_new_beginning(session, RESTORE_REASON, now, self.present.feature_level);
+        lost_state::record_new_beginning(session, RESTORE_REASON, now);
         session.incarnation = None;
         session.untold_reset_ms = now;
         session.last_activity_ms = now;

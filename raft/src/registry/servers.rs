@@ -7,9 +7,7 @@ use libra_proto::registry::{
     NodeState, PoolRecord, ServerGroupRecord, ServerGroupSettings, ServerRecord, ServerState,
     SessionRecord,
 };
-use libra_proto::types::{
-    DEFAULT_GROUP, JobId, NodeId, SERVER_GROUPS_LEVEL, fit_reserves, session_of_endpoint,
-};
+use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reserves, session_of_endpoint};
 
 use super::records::{holds_slot, waits_for_other, waits_for_slot};
 use super::state::Registry;
@@ -33,11 +31,6 @@ pub struct SessionDemand<'a> {
 }
 
 impl Registry {
-    /// Whether all nodes know server groups.
-    pub fn has_server_groups(&self) -> bool {
-        self.feature_level() >= SERVER_GROUPS_LEVEL
-    }
-
     /// All Spark servers by id, including those that are ending.
     pub fn servers(&self) -> impl Iterator<Item = &ServerRecord> {
         self.records.servers.values()

@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::error::RestoreError;
 use super::indexes::Indexes;
 use super::records::{
-    FEATURE_LEVEL, OLDEST_LEVEL, PastKey, PastSubmission, Records, Staged, Submission, position_of,
+    FEATURE_LEVEL, PastKey, PastSubmission, Records, Staged, Submission, position_of,
 };
 use super::state::Registry;
 
@@ -96,13 +96,6 @@ impl Registry {
         records: impl IntoIterator<Item = SnapshotRecord>,
     ) -> Result<Self, RestoreError> {
         let records = read_records(known_level, records)?;
-        // A snapshot with a level below `OLDEST_LEVEL` is refused, because this build would apply the log entries
-        // after the snapshot differently from other nodes. Backups of any level can be restored, because no log
-        // entries follow a backup.
-        if records.feature_level < OLDEST_LEVEL {
-            let found = records.feature_level;
-            return Err(RestoreError::TooOld { found });
-        }
         let index = Indexes::build(&records);
         Ok(Self {
             settings_changed_at: (records.clock_ms, records.applied_index),

@@ -1,7 +1,9 @@
 //! The state of the registry: its records, and the indexes that are derived from them.
 
+use libra_proto::types::FIRST_LEVEL;
+
 use super::indexes::Indexes;
-use super::records::{FEATURE_LEVEL, OLDEST_LEVEL, Records};
+use super::records::{FEATURE_LEVEL, Records};
 
 /// The replicated registry.
 ///
@@ -22,7 +24,7 @@ impl Default for Registry {
     fn default() -> Self {
         Self {
             records: Records {
-                feature_level: OLDEST_LEVEL,
+                feature_level: FIRST_LEVEL,
                 ..Records::default()
             },
             index: Indexes::default(),

@@ -191,8 +191,7 @@ fn fits_replicas(statement: &StatementRecord, owner: u64, runs: bool) -> bool {
     let replicas = &statement.replicas;
     let distinct: BTreeSet<&u64> = replicas.iter().collect();
     if runs {
-        // The list is empty in old records.
-        distinct.len() == replicas.len() && replicas.first().is_none_or(|first| *first == owner)
+        distinct.len() == replicas.len() && replicas.first() == Some(&owner)
     } else {
         statement.state().has_ended() || replicas.is_empty()
     }

@@ -40,10 +40,7 @@ impl Registry {
     /// The groups of a request with this token, sorted.
     pub fn groups_of_token(&self, token: &TokenRecord) -> Vec<String> {
         let own = self.own_groups(&token.user).iter();
-        sorted_names(
-            own.filter(|it| !token.withheld_groups.contains(it))
-                .chain(&token.groups),
-        )
+        sorted_names(own.chain(&token.groups))
     }
 
     /// The user's live sessions. A session that all users share is nobody's, whoever has opened it.

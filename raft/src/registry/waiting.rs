@@ -117,7 +117,7 @@ impl Registry {
     /// The queued statements of a pool on one endpoint, in the order in which they would start if enough slots became
     /// free now. If the pool has a limit, its statements on all endpoints compete, so all of them are returned.
     fn start_order(&self, endpoint: &str, pool: &str) -> Vec<JobId> {
-        let is_limited = self.pool(pool).is_some_and(|it| self.has_cluster_limit(it));
+        let is_limited = self.pool(pool).is_some_and(|it| it.max_running != 0);
         let endpoints = self.index.shares.iter();
         let endpoints = endpoints.filter(|(name, _)| is_limited || *name == endpoint);
         let shares = endpoints.filter_map(|(_, pools)| pools.get(pool));

@@ -10,10 +10,8 @@ const FILE: &str = "version";
 const PREFIX: &str = "libra-raft ";
 
 /// The current version of the data directory's layout. Each change that older programs would misread needs a new
-/// number, with its date and reason. A new field in a protobuf message needs no new number.
-///
-/// 1: the first version, of 2026-11-22: a sled log in chunks of 4 KiB, snapshots in separate files, and the marker.
-const VERSION: u32 = 1;
+/// number. A new field in a protobuf message needs no new number.
+const VERSION: u32 = 2;
 
 /// Checks the version of an existing data directory, or writes the version file of a new one.
 pub(crate) fn check(data_dir: &Path, is_new: bool) -> Result<(), StartError> {
@@ -37,10 +35,15 @@ pub(crate) fn check(data_dir: &Path, is_new: bool) -> Result<(), StartError> {
             supported: VERSION,
         }),
         Some(VERSION) => Ok(()),
+        Some(found @ 1..) => Err(StartError::OlderFormat {
+            path,
+            found,
+            supported: VERSION,
+        }),
         Some(_) | None => Err(StartError::Guard {
             path,
             found: format!("`{}`", text.trim_end()),
-            expected: "`libra-raft 1`",
+            expected: "`libra-raft` and the number of a format",
         }),
     }
 }
@@ -59,13 +62,13 @@ mod tests {
         ));
         check(dir.path(), true).unwrap();
         check(dir.path(), false).unwrap();
-        write("libra-raft 2\n");
+        write("libra-raft 3\n");
         let error = check(dir.path(), true).unwrap_err();
         assert!(matches!(
             error,
             StartError::NewerFormat {
-                found: 2,
-                supported: 1,
+                found: 3,
+                supported: 2,
                 ..
             }
         ));

@@ -62,10 +62,25 @@ async fn another_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_librarys() {
+async fn a_directory_of_an_older_format_is_refused_and_left_unchanged() {
+    let dir = used().await;
+    fs::write(dir.path().join("version"), "libra-raft 1\n").unwrap();
+    let contents =
+        || ["version", "marker", "log/db"].map(|name| fs::read(dir.path().join(name)).unwrap());
+    let before = contents();
+    refused(
+        options(dir.path()),
+        &["format 1", "earlier Libra", "empty data directory"],
+    )
+    .await;
+    assert!(contents() == before, "the directory was changed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_a_newer_format_is_refused() {
     let dir = used().await;
     fs::write(dir.path().join("version"), "libra-raft 7\n").unwrap();
-    let words = ["format 7", "at most 1", "newer Libra"];
+    let words = ["format 7", "at most 2", "newer Libra"];
     let error = refused(options(dir.path()), &words).await;
     assert!(matches!(error, StartError::NewerFormat { .. }), "{error}");
 }

@@ -64,7 +64,7 @@ pub struct LibraBuilder {
     name: String,
     grpc: Option<u16>,
     process_options: ProcessOptions,
-    guarded: bool,
+    has_watchdog: bool,
     binary: Option<PathBuf>,
 }
 
@@ -107,8 +107,8 @@ impl LibraBuilder {
     /// Runs the coordinator under a watchdog, as `libra serve` does by default. The watchdog reports
     /// crashes and restarts the coordinator.
     #[must_use]
-    pub fn guarded(mut self, guarded: bool) -> Self {
-        self.guarded = guarded;
+    pub fn watchdog(mut self, has_watchdog: bool) -> Self {
+        self.has_watchdog = has_watchdog;
         self
     }
 
@@ -335,7 +335,7 @@ impl Libra {
     ///
     /// # Errors
     /// If it is not running.
-    pub fn kill_guard(&mut self) -> Result<GroupProcess> {
+    pub fn kill_watchdog(&mut self) -> Result<GroupProcess> {
         let process = self.process.take().context("libra does not run")?;
         process.signal(Signal::KILL)?;
         Ok(process)
@@ -347,7 +347,6 @@ impl Libra {
     /// If it is not running.
     pub fn coordinator(&self) -> Result<u32> {
         let pid = self.pid().context("libra does not run")?;
-        // Older builds have no watchdog.
         Ok(coordinator_of(pid).unwrap_or(pid))
     }
 
@@ -469,7 +468,7 @@ impl Libra {
                 command.env_remove(key);
             }
         }
-        // Older builds do not have these settings, and refuse them as arguments.
+        // Variables, not arguments: the build that a benchmark compares with may lack some of these keys.
         for (name, port) in [
             ("LIBRA_NODE_CONNECT", self.connect),
             ("LIBRA_NODE_FLIGHT", self.flight),
@@ -478,7 +477,7 @@ impl Libra {
         ] {
             command.env(name, self.builder.at(port).to_string());
         }
-        command.env("LIBRA_NODE_GUARD", self.builder.guarded.to_string());
+        command.env("LIBRA_NODE_WATCHDOG", self.builder.has_watchdog.to_string());
         command.envs(self.builder.env.iter().map(|(k, v)| (k, v)));
         Ok(command)
     }
@@ -495,12 +494,9 @@ fn is_alive(pid: u32) -> bool {
 pub(super) fn coordinator_of(watchdog: u32) -> Option<u32> {
     let children =
         std::fs::read_to_string(format!("/proc/{watchdog}/task/{watchdog}/children")).ok()?;
-    let is_coordinator = |pid: &u32| {
-        let arguments = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        arguments
-            .split(|byte| *byte == 0)
-            .any(|it| it == b"--guarded")
-    };
+    let program = |pid: u32| std::fs::read_link(format!("/proc/{pid}/exe")).ok();
+    let libra = program(watchdog)?;
+    let is_coordinator = |pid: &u32| program(*pid).as_ref() == Some(&libra);
     let mut children = children
         .split_whitespace()
         .filter_map(|pid| pid.parse().ok());

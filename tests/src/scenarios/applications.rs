@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use reqwest::{Method, RequestBuilder};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -40,10 +40,6 @@ pub(super) struct Applications {
     /// Number of sessions, each with a client that works all the time.
     #[arg(long, default_value_t = 3)]
     sessions: u32,
-    /// First upgrades the nodes one by one, from the build in `LIBRA_TEST_BIN_BEFORE`. Leave `LIBRA_TEST_PLUGIN` unset, so
-    /// that each build launches its own plug-in.
-    #[arg(long)]
-    upgrade: bool,
 }
 
 /// The error class of each marker's statement. `None` = it has succeeded.
@@ -70,13 +66,6 @@ impl Scenario for Applications {
         }
         let mut dice = Dice::new(options.seed, 0);
         let progress = || ended.load(Ordering::Relaxed);
-        if self.upgrade {
-            upgrade(&mut cluster, &spark, self.sessions, progress).await?;
-            report.add(
-                "applications that have outlived the upgrade",
-                self.sessions as usize,
-            );
-        }
         for _ in 0..options.count(5, 100) {
             let before = progress();
             pause(&mut dice, PAUSE_MS).await;
@@ -116,34 +105,6 @@ impl Scenario for Applications {
         }
         check_applications(&spark, report).await
     }
-}
-
-/// Replaces each node while the clients write. All drivers must stay.
-async fn upgrade(
-    cluster: &mut Cluster,
-    spark: &Standalone,
-    sessions: u32,
-    progress: impl Fn() -> usize,
-) -> Result<()> {
-    let drivers = until_some("each session to have a driver", TIME_LIMIT, || async {
-        Ok(Some(spark.drivers()?).filter(|it| it.len() == sessions as usize && progress() > 0))
-    });
-    let drivers = drivers.await?;
-    for node in 1..=3 {
-        cluster.terminate(node).await?;
-        cluster.restart(node).await?;
-        let enough = progress() + 10;
-        until_some("the clients to write on", TIME_LIMIT, || async {
-            Ok((progress() >= enough).then_some(()))
-        })
-        .await?;
-    }
-    let after = spark.drivers()?;
-    ensure!(
-        after == drivers,
-        "the drivers were {drivers:?}, and are now {after:?}"
-    );
-    Ok(())
 }
 
 /// Compares the markers in the table with the outcomes of their statements.

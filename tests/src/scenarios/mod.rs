@@ -75,7 +75,7 @@ struct Options {
     #[arg(default_value_t = Marker::new().number() % 1_000_000_000)]
     seed: u64,
     /// The size of the run. The description of the scenario says what is counted.
-    #[arg(long, alias = "injections", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
     /// Keeps the report in this folder, and the histories and logs that the scenario has.
     #[arg(long)]

@@ -188,7 +188,9 @@ impl Machine {
             Failure::Canceled(stopped) => self.canceled(stopped),
             Failure::NotFound => self.not_found(now),
             Failure::Abandoned => finish(self.end_of_forgotten()),
-            Failure::Sealed => finish(self.requested_end_of_missing(now).unwrap_or_else(forgotten)),
+            Failure::Poisoned => {
+                finish(self.requested_end_of_missing(now).unwrap_or_else(forgotten))
+            }
             Failure::AlreadyThere => {
                 self.on_answer();
                 self.wait(false)

@@ -116,7 +116,7 @@ pub enum Failure {
     /// Spark has released the operation, and will not run this id again.
     Abandoned,
     /// The operation id was poisoned before the operation arrived, so the operation never ran.
-    Sealed,
+    Poisoned,
     /// The operation id is in use. Spark also returns this when two requests with the same plan race.
     AlreadyThere,
     /// The Spark session is gone: it was closed, or the driver was restarted.

@@ -182,8 +182,8 @@ fn a_forgotten_write_is_unknown_even_if_it_was_cancelled() {
         (Failure::Abandoned, true, Intents::default(), unknown),
         (Failure::Abandoned, false, CANCEL, unknown),
         (Failure::Abandoned, true, CANCEL, ""),
-        (Failure::Sealed, false, Intents::default(), unknown),
-        (Failure::Sealed, false, CANCEL, ""),
+        (Failure::Poisoned, false, Intents::default(), unknown),
+        (Failure::Poisoned, false, CANCEL, ""),
     ] {
         let mut machine = machine(RecoveryState {
             only_reads,

@@ -14,7 +14,6 @@ use super::client::{Client, call};
 use super::confirm::confirm;
 use super::error::AdminError;
 use super::warned::Warned;
-use crate::now_ms;
 use crate::output::{Cell, Change, Page, Printable, Sink, age, utc_time, watch};
 use crate::time::lifetime;
 
@@ -166,15 +165,13 @@ impl Printable for ListTokensResponse {
 /// Adds a table of tokens.
 pub(super) fn with_tokens(page: Page, tokens: &[Token], now: DateTime<Utc>) -> Page {
     let row = |token: &Token| {
-        let withheld = token.withheld_groups.iter().map(|it| format!("not {it}"));
-        let groups: Vec<_> = token.groups.iter().cloned().chain(withheld).collect();
         vec![
             ("TOKEN", Cell::key(&token.id)),
             ("USER", Cell::text(&token.user)),
             ("NAME", Cell::text(&token.name)),
-            ("STATE", Cell::key(state(token))),
+            ("STATE", Cell::key(&token.state)),
             ("ROLE", Cell::text(&token.role)),
-            ("GROUPS", Cell::text(groups.join(", "))),
+            ("GROUPS", Cell::text(token.groups.join(", "))),
             ("LAST USED", Cell::text(ago(token.last_used_at_ms, now))),
             (
                 "CREATED",
@@ -193,18 +190,5 @@ pub(super) fn ago(at_ms: u64, now: DateTime<Utc>) -> String {
         String::new()
     } else {
         format!("{} ago", age(at_ms, now))
-    }
-}
-
-fn state(token: &Token) -> &str {
-    // Nodes of the version before send no state.
-    if !token.state.is_empty() {
-        &token.state
-    } else if token.revoked_at_ms != 0 {
-        "revoked"
-    } else if token.expires_at_ms != 0 && token.expires_at_ms <= now_ms() {
-        "expired"
-    } else {
-        "valid"
     }
 }

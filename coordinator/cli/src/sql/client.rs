@@ -89,11 +89,7 @@ impl Client {
             .calls
             .change("submitting", OnRefused::Fail, request)
             .await?;
-        if let Session::Own { client, id } = &self.session
-            // The id of a private session begins with the client's id. Older coordinators ignore the header
-            // `X-Libra-Client-Session`, and use the shared session instead.
-            && statement.session_id.starts_with(&client.to_string())
-        {
+        if let Session::Own { id, .. } = &self.session {
             id.get_or_init(|| statement.session_id.clone());
         }
         Ok(statement)

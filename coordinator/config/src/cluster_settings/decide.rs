@@ -8,9 +8,9 @@ use libra_proto::registry::{
     ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
     command,
 };
-use libra_proto::types::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, REUSE_LEVEL};
+use libra_proto::types::FEATURE_LEVEL;
 
-use super::table::{DEFAULT_SESSION, MODE, REUSE, SETTINGS, Setting, apply_settings, settings_of};
+use super::table::{DEFAULT_SESSION, MODE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -68,17 +68,9 @@ impl RegistrySettings {
             ..settings_of(&with_chosen(own, &chosen))
         };
         let recorded = |name| self.settings.filter(|_| !reset.contains(&name));
-        if self.level < DEFAULT_SESSION_LEVEL {
-            // The registry does not store this setting yet. The comparison below must not find a difference.
-            settings.set_default_session(DefaultSession::Unspecified);
-        } else if !chosen.values.contains_key(DEFAULT_SESSION) {
+        if !chosen.values.contains_key(DEFAULT_SESSION) {
             let recorded = recorded(DEFAULT_SESSION).map(|it| it.default_session());
             settings.set_default_session(recorded.unwrap_or(own.usual_default_session()));
-        }
-        if self.level < REUSE_LEVEL {
-            settings.reuse_results = None;
-        } else if !chosen.values.contains_key(REUSE) {
-            settings.reuse_results = recorded(REUSE).map_or(Some(true), |it| it.reuse_results);
         }
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {
@@ -90,25 +82,18 @@ impl RegistrySettings {
     }
 
     /// Returns the cluster's chosen settings, completed with values from this node's file. A new cluster takes all
-    /// settings from the file. An existing cluster takes only the settings that are new in this version of Libra. A
-    /// cluster of one node always takes from the file all settings that no command has set.
+    /// settings from the file. A cluster of one node always takes from the file all settings that no command has set.
     fn seeded(&self, own: &Config) -> ChosenSettings {
-        let alone = is_alone(own);
         let mut chosen = self.chosen.clone().unwrap_or_default();
-        if alone {
-            chosen.values.retain(|_, setting| !setting.from_file);
-            chosen.seeded_level = 0;
+        if self.chosen.is_some() && !is_alone(own) {
+            return chosen;
         }
+        chosen.values.retain(|_, setting| !setting.from_file);
         let usual = Config::default();
-        let seeded_level = chosen.seeded_level;
-        let new = SETTINGS
-            .iter()
-            .filter(|setting| setting.since > seeded_level && setting.name != MODE);
-        for Setting { name, read, .. } in new {
+        for Setting { name, read } in SETTINGS.iter().filter(|setting| setting.name != MODE) {
             let value = read(own);
             let is_in_file = match *name {
                 DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
-                REUSE => own.results.reuse.is_some(),
                 _ => value != read(&usual),
             };
             if is_in_file {
@@ -117,7 +102,6 @@ impl RegistrySettings {
                 chosen.values.entry((*name).to_owned()).or_insert(setting);
             }
         }
-        chosen.seeded_level = self.level;
         chosen
     }
 }
@@ -184,14 +168,6 @@ pub fn next_change_command(
     }
     if let Some(raise) = known.raise() {
         return Ok(Some(raise));
-    }
-    let too_new = SETTINGS
-        .iter()
-        .filter(|it| it.since > known.level && values.contains_key(it.name));
-    let allowed = "no change until all nodes run this version of Libra";
-    mistakes.extend(too_new.map(|it| mistake(it.name, value_of(changes, it.name), allowed)));
-    if !mistakes.is_empty() {
-        return Err(mistakes);
     }
     let mode = known
         .settings

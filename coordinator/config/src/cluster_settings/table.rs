@@ -12,8 +12,6 @@ use crate::{Config, Key, show_bytes};
 pub(super) struct Setting {
     /// Name in `libra admin settings`: the key's path without `libra.` or `spark.config.`.
     pub(super) name: &'static str,
-    /// The first feature level at which the registry stores the setting.
-    pub(super) since: u32,
     /// Returns the setting's value in a configuration, formatted as in a file.
     pub(super) read: fn(&Config) -> String,
 }
@@ -25,16 +23,9 @@ pub(super) const MODE: &str = "session.mode";
 /// once, and keeps it until somebody chooses another one.
 pub(super) const DEFAULT_SESSION: &str = "session.default";
 
-/// An upgraded cluster reuses no results until somebody chooses that.
-pub(super) const REUSE: &str = "results.reuse";
-
 pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
-    Setting {
-        name: DEFAULT_SESSION,
-        since: libra_proto::types::DEFAULT_SESSION_LEVEL,
-        read: default_session,
-    },
+    setting(DEFAULT_SESSION, default_session),
     setting("session.max-sessions", |c| {
         c.session.max_sessions.to_string()
     }),
@@ -60,11 +51,7 @@ pub(super) const SETTINGS: &[Setting] = &[
         minutes(c.results.key_retention)
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
-    Setting {
-        name: REUSE,
-        since: libra_proto::types::REUSE_LEVEL,
-        read: |c| c.results.reuse.unwrap_or(true).to_string(),
-    },
+    setting("results.reuse", |c| c.results.reuse.to_string()),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
@@ -103,8 +90,7 @@ pub(super) const SETTINGS: &[Setting] = &[
 ];
 
 const fn setting(name: &'static str, read: fn(&Config) -> String) -> Setting {
-    let since = libra_proto::types::OLDEST_LEVEL;
-    Setting { name, since, read }
+    Setting { name, read }
 }
 
 /// Whether the setting cannot change after the cluster was created.
@@ -172,11 +158,8 @@ pub fn settings_of(config: &Config) -> Settings {
 /// Copies the settings that the registry uses into a configuration: the reverse of [`settings_of`].
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
-    config.session.default = match settings.default_session() {
-        DefaultSession::Unspecified => DefaultSession::Shared,
-        chosen => chosen,
-    };
-    config.results.reuse = Some(settings.reuse_results());
+    config.session.default = settings.default_session();
+    config.results.reuse = settings.reuse_results;
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
@@ -187,28 +170,13 @@ pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.limits.statements_per_session = settings.active_per_session;
     config.limits.statements_per_user = settings.active_per_user;
     config.results.replicas = settings.result_replicas;
-    if settings.client_sessions != 0 {
-        config.limits.client_sessions = settings.client_sessions;
-    }
-    if settings.streaming_queries != 0 {
-        config.limits.streaming_queries = settings.streaming_queries;
-    }
-    if settings.key_retention_ms != 0 {
-        config.results.key_retention = Duration::from_millis(settings.key_retention_ms);
-    }
-    if settings.running_batches != 0 {
-        config.batches.max_running = settings.running_batches;
-    }
-    if settings.uploaded_bytes != 0 {
-        config.batches.upload_bytes = settings.uploaded_bytes;
-    }
-    config.security.rights = match settings.rights() {
-        RightsMode::Unspecified => RightsMode::Off,
-        rights => rights,
-    };
-    // Old backups lack this setting. Then a single user may use up a whole limit.
-    let share = u16::try_from(settings.user_share).ok();
-    config.limits.user_share = share.filter(|share| *share != 0).unwrap_or(1_000);
+    config.limits.client_sessions = settings.client_sessions;
+    config.limits.streaming_queries = settings.streaming_queries;
+    config.results.key_retention = Duration::from_millis(settings.key_retention_ms);
+    config.batches.max_running = settings.running_batches;
+    config.batches.upload_bytes = settings.uploaded_bytes;
+    config.security.rights = settings.rights();
+    config.limits.user_share = u16::try_from(settings.user_share).unwrap_or(u16::MAX);
 }
 
 fn mode(mode: Mode) -> String {
@@ -260,7 +228,7 @@ mod tests {
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
             DEFAULT_SESSION => "per-user",
-            REUSE => "false",
+            "results.reuse" => "false",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
             "limits.user-share" => "0.25",
@@ -278,8 +246,7 @@ mod tests {
             assert_eq!(
                 Some((setting.read)(&config).as_str()),
                 key.default
-                    .or((setting.name == DEFAULT_SESSION).then_some("shared"))
-                    .or((setting.name == REUSE).then_some("true")),
+                    .or((setting.name == DEFAULT_SESSION).then_some("shared")),
                 "{}",
                 setting.name
             );

@@ -577,7 +577,7 @@ proptest! {
 }
 
 #[test]
-fn an_old_configuration_can_use_the_default_address_of_a_newer_port() {
+fn a_port_can_take_the_default_address_of_an_optional_port() {
     let config = load("libra.node.http: 127.0.0.1:32010", &[], &[]);
     assert_eq!(
         public(&config.unwrap().config, Port::Http),

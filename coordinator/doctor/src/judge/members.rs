@@ -1,6 +1,6 @@
-//! Checks who may use which pool, and which groups tokens have.
+//! Checks who may use which pool.
 
-use libra_proto::admin::{AvoidableLimit, WithheldGroup};
+use libra_proto::admin::AvoidableLimit;
 
 use super::{Check, Facts, Findings, Severity, listed};
 
@@ -9,18 +9,9 @@ const MAX_NAMES: usize = 10;
 
 /// Looks at all nodes, because their files can differ in who may use a pool.
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
-    let diagnoses = || facts.diagnosed().map(|(_, diagnosis)| diagnosis);
-    for limit in distinct(diagnoses().flat_map(|it| &it.avoidable_limits)) {
+    let diagnoses = facts.diagnosed().map(|(_, diagnosis)| diagnosis);
+    for limit in distinct(diagnoses.flat_map(|it| &it.avoidable_limits)) {
         avoidable_limit(limit, findings);
-    }
-    for WithheldGroup { group, users } in distinct(diagnoses().flat_map(|it| &it.withheld_groups)) {
-        findings.add(
-            Check::Settings,
-            Severity::Note,
-            None,
-            format!("the upgrade has put {} into the group {group}, but their tokens that lacked it before still lack it", first_names(users)),
-            format!("`libra admin tokens list` shows these tokens; to give them the group: libra admin groups add {group} USER"),
-        );
     }
 }
 

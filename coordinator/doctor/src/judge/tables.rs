@@ -6,22 +6,9 @@ use libra_proto::admin::{PromiseState, TableLock};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
-/// The settings that an upgrade does not change: key, finding and cure.
-const AS_BEFORE_UPGRADE: [(&str, &str, &str); 1] = [(
-    "libra.results.reuse",
-    "results.reuse is false, as before the upgrade: Spark computes equal queries again and again",
-    "libra admin settings set results.reuse true (or false, to keep it so)",
-)];
-
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     promises(facts, findings);
     stuck_locks(facts, findings);
-    for (key, finding, cure) in AS_BEFORE_UPGRADE {
-        let mut unchosen = facts.diagnosed().flat_map(|(_, it)| &it.unchosen_settings);
-        if unchosen.any(|it| it == key) {
-            findings.add(Check::Settings, Severity::Note, None, finding, cure);
-        }
-    }
 }
 
 /// Servers with the same limit share a finding.

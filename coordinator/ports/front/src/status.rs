@@ -100,8 +100,6 @@ pub(super) fn for_drivers(error: &ServiceError) -> Status {
     let code = code_of(error);
     let status = match status_code(code) {
         Code::ResourceExhausted if code != ErrorCode::ShareReached => Code::Unavailable,
-        // Some nodes still run an older version of Libra. The client can retry after their update.
-        _ if code == ErrorCode::FeatureLevel => Code::Unavailable,
         status => status,
     };
     let mut message = error.message.clone();
@@ -186,8 +184,7 @@ a call only then; `share-reached` stays RESOURCE_EXHAUSTED. The operators' servi
         for code in ErrorCode::ALL.iter().copied() {
             let error = ServiceError::new(code, "no");
             let (operators, drivers) = (for_operators(&error).code(), for_drivers(&error).code());
-            let passes = operators == Code::ResourceExhausted && code != ErrorCode::ShareReached
-                || code == ErrorCode::FeatureLevel;
+            let passes = operators == Code::ResourceExhausted && code != ErrorCode::ShareReached;
             let expected = if passes { Code::Unavailable } else { operators };
             assert_eq!(drivers, expected, "{code:?}");
         }

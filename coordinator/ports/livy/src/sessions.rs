@@ -130,7 +130,7 @@ pub(crate) async fn create(
         livy: Some(LivySession {
             name: body.resources.name.unwrap_or_default(),
             creator,
-            log: notes.clone(),
+            log: notes,
         }),
         ..NewClientSession::default()
     };
@@ -142,12 +142,7 @@ pub(crate) async fn create(
         Err(error) => return Err(error.into()),
     }
     let session = with_number(service, &call, number).await?;
-    let mut view = view(&session);
-    if livy_of(&session.record).is_none() {
-        let upgrade = "Until all coordinators are upgraded, sessions have no names, and statements do not wait for \
-                       earlier ones";
-        view["log"] = json!([notes, vec![upgrade.to_owned()], log_of(&session.record)].concat());
-    }
+    let view = view(&session);
     let location = [(header::LOCATION, format!("/sessions/{number}"))];
     Ok((StatusCode::CREATED, location, Json(view)).into_response())
 }

@@ -27,8 +27,7 @@ impl Controller {
     pub(super) async fn report_launch_hash(&self) {
         let is_news = self.registry.view(|registry| {
             let node = registry.node(self.registry.node_id());
-            registry.has_server_groups()
-                && node.is_some_and(|it| it.launch_hash != self.launch_hash)
+            node.is_some_and(|it| it.launch_hash != self.launch_hash)
         });
         if is_news {
             let hash = self.launch_hash.clone();
@@ -49,11 +48,7 @@ impl Controller {
             boot_id: self.identity.boot_id(),
             at_ms: self.service.now_ms(),
             secret_hash,
-            launch_hash: if self.registry.view(|it| it.has_server_groups()) {
-                self.launch_hash.clone()
-            } else {
-                String::new()
-            },
+            launch_hash: self.launch_hash.clone(),
             ..Launch::default()
         };
         let server = ServerRecord {

@@ -297,20 +297,18 @@ impl Service {
     /// Whether callers must authenticate.
     ///
     /// Without the setting `security.authentication`, a node that listens only on loopback addresses requires no
-    /// authentication. A cluster that was created before Libra had tokens requires no authentication either, until its
-    /// first administrator's token is created.
+    /// authentication.
     pub fn requires_authentication(&self) -> bool {
         let config = &self.inner.options.config;
         match &config.security.authentication {
             Some(methods) => !methods.is_empty(),
-            None if config.listens_on_loopback() => false,
-            None => self.view(|it| !it.has_accepted_statements() || has_had_admin(it)),
+            None => !config.listens_on_loopback(),
         }
     }
 
     /// Whether an administrator's token exists or has ever existed.
     pub(crate) fn has_had_admin(&self) -> bool {
-        self.view(has_had_admin)
+        self.view(|registry| admins(registry).next().is_some())
     }
 
     /// Returns the user of a token that Libra issued; `None` if the token is not valid.
@@ -423,10 +421,6 @@ impl Service {
             Role::User
         }
     }
-}
-
-fn has_had_admin(registry: &Registry) -> bool {
-    admins(registry).next().is_some()
 }
 
 /// Finds the record of a token. `None` if the secret in the token is wrong, or the token was revoked or replaced.

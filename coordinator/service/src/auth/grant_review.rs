@@ -224,15 +224,13 @@ impl Review<'_> {
         })
     }
 
-    /// The grants that a revocation removes. Earlier versions stored `analysts`, `GROUP analysts` and `group:analysts`
-    /// as names of users, so there can be several.
+    /// The grants that a revocation removes. A name that now means a group may have meant a user when it was granted.
     fn taken_by(&self, asked: &AskedGrant) -> Vec<&Grant> {
         let meant = self.meant(asked);
         let is_taken = |it: &&Grant| {
             (asked.is_part_of_all || it.right == meant.right)
                 && (it.kind, &it.name) == (meant.kind, &meant.name)
-                && (it.to == asked.grant.to
-                    || Grant::parse_principal(&it.to).is_ok_and(|to| to == meant.to))
+                && (it.to == asked.grant.to || it.to == meant.to)
         };
         self.granted.iter().copied().filter(is_taken).collect()
     }
@@ -475,16 +473,5 @@ mod tests {
                 "{said}"
             );
         }
-    }
-
-    #[test]
-    fn grants_of_earlier_versions_to_a_spelling_of_a_group_can_be_revoked() {
-        let revoked = [asked("SELECT ON s.t TO analysts")];
-        let granted = ["analysts", "GROUP analysts", "group:analysts"].map(|to| Grant {
-            to: to.to_owned(),
-            ..revoked[0].grant.clone()
-        });
-        let reviewed = review(&granted, |it| it.revocation(&revoked)).unwrap();
-        assert!(granted.iter().all(|it| reviewed.changes.contains(it)));
     }
 }

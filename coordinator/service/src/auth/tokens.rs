@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_config::Authentication;
 use libra_proto::admin::{RevokeTokenResponse, Token};
 use libra_proto::registry::{GroupSource, Members, PutToken, RevokeToken, TokenRecord, command};
-use libra_proto::types::{USERS_LEVEL, UserName};
+use libra_proto::types::UserName;
 use libra_raft::registry::Registry;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -54,18 +54,12 @@ impl Service {
         new: NewToken,
     ) -> Result<(String, Token), ServiceError> {
         caller.may_administer()?;
-        if !new.name.is_empty() {
-            self.check_users_level(caller).await?;
-        }
         let new = NewToken {
             user: self.user_named(&new.user),
             ..new
         };
         let (secret, record) = self.make_token(caller, new, None).await?;
-        // Older nodes do not say how far they are.
-        if self.view(Registry::feature_level) >= USERS_LEVEL {
-            self.inner.registry.handle.wait_applied_by_all().await;
-        }
+        self.inner.registry.handle.wait_applied_by_all().await;
         let now_ms = self.now_ms();
         Ok((secret, self.view(|it| describe_token(it, &record, now_ms))))
     }
@@ -244,7 +238,6 @@ pub(crate) fn describe_token(registry: &Registry, token: &TokenRecord, now_ms: u
         user: token.user.clone(),
         state: state.to_owned(),
         groups: registry.groups_of_token(token),
-        withheld_groups: token.withheld_groups.clone(),
         role: token.role.clone(),
         created_at_ms: token.created_at_ms,
         created_by: token.created_by.clone(),

@@ -17,7 +17,6 @@ use libra_proto::registry::{
 };
 use libra_proto::secrets;
 use libra_proto::types::{BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL};
-use libra_raft::registry::{LIVY_LEVEL, Registry};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
@@ -224,8 +223,7 @@ impl Service {
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
         let usage = report.usage.map(Into::into).or(batch.usage);
         let (reads, writes) = (first_names(&report.reads), first_names(&report.writes));
-        let has_new_tables = (reads.len() > batch.reads.len() || writes.len() > batch.writes.len())
-            && self.view(Registry::feature_level) >= LIVY_LEVEL;
+        let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
         if driver == known && usage == batch.usage && !has_new_node && !has_new_tables {
             return Ok(Arc::clone(batch));
         }

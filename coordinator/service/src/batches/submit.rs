@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use libra_api::{Allowed, Batch, FieldError, SubmitBatchRequest};
-use libra_config::{BatchKey, Launch, Spark};
+use libra_config::{Launch, Spark};
 use libra_proto::registry::{
     BatchProgram, BatchRecord, RejectionCode, SubmitBatch, applied, command,
 };
 use libra_proto::types::{BatchId, UploadReference};
-use libra_raft::registry::LIVY_LEVEL;
 use prost::Message as _;
 
 use crate::error::rejection::refused;
@@ -54,13 +53,8 @@ impl Service {
             let message = "no Spark cluster runs batches";
             return Err(ServiceError::new(ErrorCode::NoBatches, message));
         };
-        let mut request = submission.request;
+        let request = submission.request;
         validate(&request, &self.config().spark, &launch)?;
-        if self.view(|registry| registry.feature_level() < LIVY_LEVEL) {
-            // An older node may launch the batch. It would obey these settings, such as another service account.
-            let conf = &mut request.conf;
-            conf.retain(|key, value| !matches!(launch.batch_key(key, value), BatchKey::Ignored(_)));
-        }
         let pool = request.pool.clone();
         let pool = pool.unwrap_or_else(|| self.default_pool(caller));
         self.check_pool(caller, &pool)?;

@@ -13,9 +13,7 @@ use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
     LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
 };
-use libra_proto::registry::DefaultSession;
-use libra_proto::types::REUSE_LEVEL;
-use libra_raft::registry::{DEFAULT_SESSION_LEVEL, FEATURE_LEVEL, Registry};
+use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
@@ -50,10 +48,8 @@ impl Service {
             lease: Some(self.lease()),
             endpoints: self.diagnosed_endpoints(),
             settings: self.compared_settings(),
-            unchosen_settings: self.view(unchosen_settings),
             settings_version: self.view(version),
             avoidable_limits: self.avoidable_limits(),
-            withheld_groups: self.withheld_groups(),
             components: self.components(),
             ready: ready.is_ok(),
             not_ready_reason: ready.err().unwrap_or_default().to_owned(),
@@ -237,25 +233,6 @@ impl Service {
             })
             .collect()
     }
-}
-
-/// Keys of the settings that still behave as before an upgrade.
-fn unchosen_settings(registry: &Registry) -> Vec<String> {
-    let is_unchosen = registry.has_shared_session()
-        && registry.feature_level() >= DEFAULT_SESSION_LEVEL
-        && registry.default_session() == DefaultSession::Unspecified;
-    let has_unchosen_reuse = registry.feature_level() >= REUSE_LEVEL
-        && registry
-            .settings()
-            .is_some_and(|it| it.reuse_results.is_none());
-    let keys = [
-        (has_unchosen_reuse, "libra.results.reuse"),
-        (is_unchosen, "libra.session.default"),
-    ];
-    keys.iter()
-        .filter(|it| it.0)
-        .map(|it| it.1.to_owned())
-        .collect()
 }
 
 fn build() -> Build {

@@ -14,7 +14,6 @@ use libra_proto::registry::{
     BatchRecord, RestoreBegin, RestoreEnd, RestorePart, SnapshotRecord, StatementRecord, applied,
     command,
 };
-use libra_raft::registry::{RESTORED_TOKENS_LEVEL, Registry};
 use libra_storage::history::History;
 use prost::Message;
 use tempfile::TempDir;
@@ -132,16 +131,9 @@ impl ActiveRestore<'_> {
     }
 
     async fn record(&mut self, record: SnapshotRecord) -> Result<(), ServiceError> {
-        if matches!(record.entity, Some(Entity::Token(_))) {
-            if self.start.without_tokens {
-                self.counted.tokens_left_out += 1;
-                return Ok(());
-            }
-            if self.service.view(Registry::feature_level) < RESTORED_TOKENS_LEVEL {
-                let message = "the backup has tokens, and some nodes of this cluster are too old to restore them. \
-                               --without-tokens leaves them out";
-                return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
-            }
+        if matches!(record.entity, Some(Entity::Token(_))) && self.start.without_tokens {
+            self.counted.tokens_left_out += 1;
+            return Ok(());
         }
         self.count(&record);
         if self.start.dry_run {

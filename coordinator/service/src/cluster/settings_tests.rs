@@ -7,7 +7,7 @@ use libra_config::{Authentication, Config};
 use libra_proto::registry::{
     Command, DefaultSession, Mode, NodeRecord, RegisterNode, applied, command,
 };
-use libra_proto::types::{FEATURE_LEVEL, NodeId, OLDEST_LEVEL};
+use libra_proto::types::{FEATURE_LEVEL, NodeId};
 use libra_raft::registry::Registry;
 
 use crate::registry::stored_settings;
@@ -30,11 +30,10 @@ impl Cluster {
         assert!(!refused, "{command:?}: {applied:?}");
     }
 
-    fn register(&mut self, node_id: u64, feature_level: u32) {
+    fn register(&mut self, node_id: u64) {
         let node = NodeRecord {
             node_id,
-            feature_level,
-            boot_id: feature_level.to_string(),
+            feature_level: FEATURE_LEVEL,
             ..NodeRecord::default()
         };
         self.apply(command::Kind::RegisterNode(RegisterNode {
@@ -42,9 +41,8 @@ impl Cluster {
         }));
     }
 
-    /// Starts a node of this version.
     fn start(&mut self, own: &Config) {
-        self.register(own.node.id.0, FEATURE_LEVEL);
+        self.register(own.node.id.0);
         let mut commands = 0;
         while let Some(command) = next_startup_command(own, &stored_settings(&self.0)) {
             self.apply(command);
@@ -96,6 +94,7 @@ fn the_file_seeds_a_new_cluster_and_a_command_changes_it_later() {
     assert_eq!(effective_config.session.max_sessions, 50);
     assert_eq!(effective_config.results.max_rows, 7);
     assert_eq!(effective_config.node.id, NodeId(2), "the rest is its own");
+    assert!(cluster.0.reuses_results() && cluster.0.registry_id().is_some());
 
     let changes = [("session.max-sessions", Some("60")), ("maxRows", None)];
     let mistakes = cluster.change(&second, &changes);
@@ -122,7 +121,7 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     alone.scheduler.slots = 5;
     alone.session.mode = Mode::Isolated;
     alone.session.default = DefaultSession::PerUser;
-    alone.results.reuse = Some(false);
+    alone.results.reuse = false;
     cluster.start(&alone);
     assert_eq!(
         settings_of(&cluster.effective_config(&alone)),
@@ -146,21 +145,6 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     );
     assert_eq!(cluster.change(&alone, &[("scheduler.slots", None)]), []);
     assert_eq!(cluster.effective_config(&alone).scheduler.slots, 7);
-}
-
-#[test]
-fn a_node_starts_beside_each_older_build() {
-    for level in OLDEST_LEVEL..FEATURE_LEVEL {
-        let mut cluster = Cluster::default();
-        cluster.register(2, level);
-        cluster.start(&node(1));
-        assert_eq!(cluster.0.feature_level(), level);
-        cluster.register(2, FEATURE_LEVEL);
-        cluster.start(&node(1));
-        let settings = cluster.0.settings().unwrap();
-        assert_eq!(settings.client_sessions, 1_000);
-        assert_eq!(settings.key_retention_ms, 86_400_000);
-    }
 }
 
 #[test]
@@ -194,51 +178,6 @@ fn a_new_cluster_has_a_default_session_for_each_user_if_users_log_in() {
         let mut cluster = Cluster::default();
         cluster.start(&with_login);
         assert_eq!(recorded(&cluster), Shared, "the file says so");
-    }
-}
-
-#[test]
-fn an_upgraded_cluster_shares_its_default_session_until_somebody_chooses() {
-    let per_user = [(DEFAULT_SESSION, Some("per-user"))];
-    for mut own in [node(1), Config::default()] {
-        own.security.authentication = Some(vec![Authentication::Token]);
-        let mut cluster = Cluster::default();
-        cluster.register(2, OLDEST_LEVEL);
-        cluster.start(&own);
-        let mistakes = cluster.change(&own, &per_user);
-        assert!(
-            mistakes[0]
-                .allowed
-                .contains("until all nodes run this version")
-        );
-        cluster.register(2, FEATURE_LEVEL);
-        for _ in 0..2 {
-            cluster.start(&own);
-            assert_eq!(cluster.0.default_session(), DefaultSession::Unspecified);
-        }
-        assert_eq!(
-            cluster.effective_config(&own).session.default,
-            DefaultSession::Shared
-        );
-        assert_eq!(cluster.change(&own, &per_user), []);
-        assert_eq!(cluster.0.default_session(), DefaultSession::PerUser);
-    }
-}
-
-#[test]
-fn only_an_upgraded_cluster_has_no_reuse_until_somebody_chooses() {
-    for own in [node(1), Config::default()] {
-        for level in [OLDEST_LEVEL, FEATURE_LEVEL] {
-            let mut cluster = Cluster::default();
-            for level in [level, FEATURE_LEVEL] {
-                cluster.register(2, level);
-                cluster.start(&own);
-            }
-            assert_eq!(cluster.0.reuses_results(), level != OLDEST_LEVEL);
-            assert_eq!(cluster.change(&own, &[("results.reuse", Some("true"))]), []);
-            cluster.start(&own);
-            assert!(cluster.0.reuses_results());
-        }
     }
 }
 

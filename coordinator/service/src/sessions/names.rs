@@ -75,8 +75,8 @@ impl Service {
     }
 
     /// Returns the registry's id of the session that the caller means by `name`. Considers only sessions that
-    /// `is_candidate` accepts. A session from before an upgrade may still have an id without a user name. The name of
-    /// such a session is its id.
+    /// `is_candidate` accepts. `name` can also be a whole id, such as that of a session that was created without
+    /// authentication.
     fn resolve(
         &self,
         caller: &Caller,

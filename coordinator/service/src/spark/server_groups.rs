@@ -15,7 +15,7 @@ use libra_proto::registry::{
     ServerRecord, ServerState, applied, command,
 };
 use libra_proto::secrets::{REDACTED, redact, redact_conf, redact_setting};
-use libra_proto::types::{SERVER_GROUPS_LEVEL, ServerGroupName, parked_endpoint};
+use libra_proto::types::{ServerGroupName, parked_endpoint};
 use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
@@ -61,7 +61,7 @@ impl Service {
     /// Creates a server group, or changes its settings. Calls that keep the other settings do not undo each other.
     ///
     /// # Errors
-    /// When a value is not allowed, a node is too old, or there is no leader.
+    /// When a value is not allowed, or there is no leader.
     pub async fn put_server_group(
         &self,
         caller: &Caller,
@@ -132,7 +132,7 @@ impl Service {
     /// even if they lose something.
     ///
     /// # Errors
-    /// When there is no such group, a node is too old, or there is no leader.
+    /// When there is no such group, or there is no leader.
     pub async fn replace_servers(
         &self,
         caller: &Caller,
@@ -157,7 +157,7 @@ impl Service {
     /// Removes a server group, and closes its sessions. `default` only loses its settings. Returns false if it had none.
     ///
     /// # Errors
-    /// When there is no such group, a pool or a statement uses it, a node is too old, or there is no leader.
+    /// When there is no such group, a pool or a statement uses it, or there is no leader.
     pub async fn remove_server_group(
         &self,
         caller: &Caller,
@@ -177,15 +177,7 @@ impl Service {
     async fn prepare_group_change(&self, caller: &Caller) -> Result<(), ServiceError> {
         caller.may_administer()?;
         self.read_index(caller).await?;
-        let level = self.view(Registry::feature_level);
-        if level >= SERVER_GROUPS_LEVEL {
-            return Ok(());
-        }
-        let message = format!(
-            "server groups cannot be changed until all nodes run this version of Libra: they need feature level \
-             {SERVER_GROUPS_LEVEL}, and the cluster has {level}"
-        );
-        Err(ServiceError::new(ErrorCode::FeatureLevel, message).with("level", level))
+        Ok(())
     }
 
     fn group_here(&self, name: &ServerGroupName) -> Result<ServerGroup, ServiceError> {

@@ -9,7 +9,7 @@ use libra_api::SubmitRequest;
 use libra_config::McpMode;
 use libra_proto::registry::{NoteAnswer, StatementSource, command};
 use libra_proto::sql::{can_write, may_add_to_session};
-use libra_proto::types::{JobId, MCP_LEVEL};
+use libra_proto::types::JobId;
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -18,8 +18,7 @@ use uuid::Uuid;
 use crate::caller::forbidden;
 use crate::statements::tags::add_tag;
 use crate::{
-    Caller, Client, ErrorCode, Service, ServiceError, StatementSnapshot, Submission, Submitted,
-    body_hash,
+    Caller, Client, Service, ServiceError, StatementSnapshot, Submission, Submitted, body_hash,
 };
 
 /// The start of the plug-in's statement that lists tables. Its columns are those of JDBC's `getTables`.
@@ -138,8 +137,7 @@ impl Service {
     /// Accepts a statement of an agent.
     ///
     /// # Errors
-    /// Like [`Self::submit`] and [`Self::may_agent_write`]. Also for a statement that may change its session, and while
-    /// older nodes are in the cluster.
+    /// Like [`Self::submit`] and [`Self::may_agent_write`]. Also for a statement that may change its session.
     pub async fn submit_for_agent(
         &self,
         caller: &Caller,
@@ -147,10 +145,6 @@ impl Service {
         work: AgentWork,
     ) -> Result<Submitted, ServiceError> {
         self.catch_up(caller).await?;
-        if self.view(Registry::feature_level) < MCP_LEVEL {
-            let message = "agents can run statements once all nodes run this version of Libra";
-            return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
-        }
         let caller = match work {
             AgentWork::Execute { again, .. } => {
                 self.may_agent_write(caller)?;

@@ -1,7 +1,7 @@
 //! Use cases for Thrift clients. Their sessions and cursors are in the registry, so that every node can answer their calls.
 
 use libra_proto::registry::{Cursor, MoveCursor, SessionRecord, TouchSession, applied, command};
-use libra_proto::types::{SessionId, THRIFT_LEVEL};
+use libra_proto::types::SessionId;
 use libra_raft::registry::Registry;
 use uuid::Uuid;
 
@@ -17,7 +17,7 @@ impl Service {
     /// Opens the session of a Thrift client. `handle` finds it later.
     ///
     /// # Errors
-    /// As [`Self::open_client_session`]. Also for a pool that the caller may not use, and during an upgrade.
+    /// As [`Self::open_client_session`]. Also for a pool that the caller may not use.
     pub async fn open_thrift_session(
         &self,
         caller: &Caller,
@@ -25,10 +25,6 @@ impl Service {
         new: NewClientSession,
     ) -> Result<SessionRecord, ServiceError> {
         self.catch_up(caller).await?;
-        if self.view(Registry::feature_level) < THRIFT_LEVEL {
-            let message = "the Thrift port opens sessions once all nodes run this version of Libra";
-            return Err(ServiceError::new(ErrorCode::FeatureLevel, message));
-        }
         if !self.has_pool(&new.pool) {
             return Err(ServiceError::unknown_pool(&new.pool));
         }

@@ -12,7 +12,7 @@ impl Service {
     /// stay. With `force`, Libra need not know the user.
     ///
     /// # Errors
-    /// When the user is unknown, built in or the caller, the caller is no admin, a node is too old, or there is no leader.
+    /// When the user is unknown, built in or the caller, the caller is no admin, or there is no leader.
     pub async fn disable_user(
         &self,
         caller: &Caller,
@@ -30,7 +30,7 @@ impl Service {
                 format!("`{name}` is your own user"),
             ));
         }
-        self.check_users_level(caller).await?;
+        self.catch_up(caller).await?;
         let (is_known, work) = self.view(|it| (it.user(name).is_some(), work_of(it, name)));
         // After a typing error, the administrator must not believe that the user is out.
         if !is_known && !force && work == UserWork::default() {
@@ -58,7 +58,7 @@ impl Service {
     /// Lets a disabled user in again, with the tokens that they had.
     ///
     /// # Errors
-    /// When there is no such user, the caller is no admin, a node is too old, or there is no leader.
+    /// When there is no such user, the caller is no admin, or there is no leader.
     pub async fn enable_user(
         &self,
         caller: &Caller,

@@ -30,10 +30,10 @@ impl Service {
     /// Returns the groups that have members, or that a grant, a pool or a role names. Sorted by name.
     ///
     /// # Errors
-    /// When the caller is neither an admin nor a viewer, a node is too old, or there is no leader.
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn groups(&self, caller: &Caller) -> Result<Vec<Group>, ServiceError> {
         caller.may_observe()?;
-        self.check_users_level(caller).await?;
+        self.catch_up(caller).await?;
         Ok(self
             .view(|it| self.all_groups(it))
             .0
@@ -95,7 +95,7 @@ impl Service {
     /// Adds users to a group. Neither has to exist. It counts for the users' next requests, on all nodes.
     ///
     /// # Errors
-    /// When a name is not allowed, the caller is no admin, a node is too old, or there is no leader.
+    /// When a name is not allowed, the caller is no admin, or there is no leader.
     pub async fn add_members(
         &self,
         caller: &Caller,
@@ -196,7 +196,7 @@ impl Service {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        self.check_users_level(caller).await?;
+        self.catch_up(caller).await?;
         Ok(ChangeGroup {
             group: group.to_owned(),
             users: sorted_names(users),
@@ -243,9 +243,7 @@ impl Service {
             }
             GroupSource::Ldap => self.accepts_passwords(),
             GroupSource::Certificate => methods.contains(&Authentication::Certificate),
-            GroupSource::Unspecified => {
-                self.has_sign_on() || methods.iter().any(|it| *it != Authentication::Token)
-            }
+            GroupSource::Unspecified => false,
         }
     }
 
@@ -255,7 +253,7 @@ impl Service {
             GroupSource::IdentityProvider => format!("a group of the identity provider {}: remove the user there", security.jwt.issuer),
             GroupSource::Ldap => format!("a group in LDAP: remove the user at {}, below {}", security.ldap.url, security.ldap.group_base),
             GroupSource::Certificate => "an organization (O) in the user's certificate: issue one without it. The old one counts until it expires".to_owned(),
-            GroupSource::Unspecified => "a group of the user's last login: change it at the identity provider, in LDAP or in the certificate".to_owned(),
+            GroupSource::Unspecified => "an external group".to_owned(),
         }
     }
 }

@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_proto::registry::{CredentialUse, NoteUses, command};
-use libra_proto::types::USERS_LEVEL;
-use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -86,9 +84,7 @@ impl BackgroundService {
                 self.caller(Instant::now()),
                 command::Kind::NoteUses(NoteUses { uses }),
             );
-            if self.view(Registry::feature_level) < USERS_LEVEL
-                || self.propose(&caller, note).await.is_err()
-            {
+            if self.propose(&caller, note).await.is_err() {
                 self.inner.recent_uses.forget_reported();
             }
             sleep(PAUSE).await;

@@ -1,8 +1,8 @@
 //! Shows users.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use libra_proto::admin::{GetUserResponse, User, UserWork, WithheldGroup};
+use libra_proto::admin::{GetUserResponse, User, UserWork};
 use libra_proto::registry::{TokenRecord, UserRecord};
 use libra_raft::registry::Registry;
 
@@ -13,10 +13,10 @@ impl Service {
     /// Returns all users, sorted by name.
     ///
     /// # Errors
-    /// When the caller is neither an admin nor a viewer, a node is too old, or there is no leader.
+    /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn users(&self, caller: &Caller) -> Result<Vec<User>, ServiceError> {
         caller.may_observe()?;
-        self.check_users_level(caller).await?;
+        self.catch_up(caller).await?;
         let now_ms = self.now_ms();
         Ok(self.view(|registry| {
             let mut tokens: BTreeMap<&str, Vec<&TokenRecord>> = BTreeMap::new();
@@ -33,14 +33,14 @@ impl Service {
     /// Returns a user with their work. Administrators and the user also get the tokens, newest first.
     ///
     /// # Errors
-    /// When there is no such user, a plain user asks for somebody else, a node is too old, or there is no leader.
+    /// When there is no such user, a plain user asks for somebody else, or there is no leader.
     pub async fn user(&self, caller: &Caller, name: &str) -> Result<GetUserResponse, ServiceError> {
         let name = &*self.user_named(name);
         let is_own = caller.user().as_str() == name;
         if !is_own {
             caller.may_observe()?;
         }
-        self.check_users_level(caller).await?;
+        self.catch_up(caller).await?;
         let (now_ms, sees_tokens) = (self.now_ms(), is_own || caller.may_administer().is_ok());
         // The registry learns of a user only a moment after the first request.
         let newcomer = is_own.then(|| UserRecord {
@@ -104,29 +104,6 @@ impl Service {
             disabled_by: user.disabled_by.clone(),
             token_count: live_tokens.len() as u64,
         }
-    }
-
-    /// The groups that some tokens of their members lack since an upgrade.
-    pub(crate) fn withheld_groups(&self) -> Vec<WithheldGroup> {
-        let now_ms = self.now_ms();
-        let mut groups: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        self.view(|registry| {
-            for token in live_tokens(registry, now_ms) {
-                for group in &token.withheld_groups {
-                    groups
-                        .entry(group.clone())
-                        .or_default()
-                        .insert(token.user.clone());
-                }
-            }
-        });
-        groups
-            .into_iter()
-            .map(|(group, users)| WithheldGroup {
-                group,
-                users: Vec::from_iter(users),
-            })
-            .collect()
     }
 }
 

@@ -6,12 +6,11 @@ mod last_use;
 mod lists;
 
 use libra_proto::registry::GroupSource;
-use libra_proto::types::USERS_LEVEL;
 use libra_raft::registry::Registry;
 
 pub(crate) use last_use::RecentUses;
 
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::Service;
 
 impl Service {
     /// The user whom somebody means by `name`. LDAP ignores case, and Libra knows its users in lower case. A name keeps
@@ -27,15 +26,5 @@ impl Service {
             return name.to_owned();
         }
         lower
-    }
-
-    /// Catches up with the leader. Fails while a node of an older version is in the cluster.
-    pub(crate) async fn check_users_level(&self, caller: &Caller) -> Result<(), ServiceError> {
-        self.catch_up(caller).await?;
-        if self.view(Registry::feature_level) >= USERS_LEVEL {
-            return Ok(());
-        }
-        let message = "Libra keeps users, groups and names of tokens once all nodes are upgraded. Until then, each token has its own groups";
-        Err(ServiceError::new(ErrorCode::FeatureLevel, message))
     }
 }

@@ -7,9 +7,9 @@ use rusqlite::{Transaction, params};
 
 use super::sums::Additions;
 
-/// SQL that creates the table. Versions of Libra that do not know the table can still use the file.
+/// SQL that creates the table.
 pub(super) const TABLES: &str = "
-    CREATE TABLE IF NOT EXISTS batches (
+    CREATE TABLE batches (
         batch INTEGER PRIMARY KEY, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
         ended_ms INTEGER NOT NULL, record BLOB NOT NULL);";
 

@@ -37,7 +37,6 @@ const JOBS_PER_BLOCK: u64 = 4_096;
 /// Maximum number of statements that are read or written in one transaction.
 const MAX_BATCH: usize = 200;
 const MAX_BATCH_BYTES: usize = 1 << 20;
-const INDEXED_AT_ONCE: usize = 2_000;
 
 #[derive(Debug, Error)]
 enum ExchangeError {
@@ -45,19 +44,6 @@ enum ExchangeError {
     History(#[from] HistoryError),
     #[error(transparent)]
     Peer(#[from] PeerError),
-}
-
-/// Indexes the statements that an older version has written. Small transactions let new statements come in between.
-async fn complete_index(history: &History) {
-    loop {
-        match history.extend_index(INDEXED_AT_ONCE).await {
-            Ok(true) => {}
-            Ok(false) => return,
-            Err(error) => {
-                return tracing::warn!(%error, "the index of the history stays incomplete until the next start");
-            }
-        }
-    }
 }
 
 /// Regularly removes the oldest statements from the history, as far as the limits in the settings require it. Also
@@ -70,7 +56,6 @@ pub async fn exchange(
     history: History,
     peers: Peers,
 ) {
-    complete_index(&history).await;
     loop {
         let kept = settings.config().history.clone();
         let now_ms = now_ms();

@@ -1,8 +1,7 @@
 //! What the history derives from its records, so that no search has to read them all: the statements of each tag and
 //! table, the users of each table, and the [`load`].
 //!
-//! **Invariant:** the index covers exactly the statements from `indexed.first_job` on. Older versions of Libra write
-//! statements without it. Then it is built again in the background, newest statements first.
+//! **Invariant:** the index covers exactly the statements of the history, because one transaction changes both.
 
 use libra_proto::registry::StatementRecord;
 use libra_proto::types::JobId;
@@ -12,13 +11,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::load::{self, Loads};
 
 /// `statements_by_user` has all columns that the sums by user need, so those sort nothing.
-const TABLES: &str = "
-    CREATE INDEX IF NOT EXISTS statements_by_user ON statements (user, job, ran_ms, state, submitted_ms, pool);
-    CREATE TABLE IF NOT EXISTS labels (label INTEGER NOT NULL, job INTEGER NOT NULL, PRIMARY KEY (label, job)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS table_users (
+pub(super) const TABLES: &str = "
+    CREATE INDEX statements_by_user ON statements (user, job, ran_ms, state, submitted_ms, pool);
+    CREATE TABLE labels (label INTEGER NOT NULL, job INTEGER NOT NULL, PRIMARY KEY (label, job)) WITHOUT ROWID;
+    CREATE TABLE table_users (
         name TEXT NOT NULL, user TEXT NOT NULL, is_write INTEGER NOT NULL, statements INTEGER NOT NULL,
-        last_ms INTEGER NOT NULL, last_job INTEGER NOT NULL, PRIMARY KEY (name, user, is_write)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS indexed AS SELECT 0 AS first_job, 0 AS last_job;";
+        last_ms INTEGER NOT NULL, last_job INTEGER NOT NULL, PRIMARY KEY (name, user, is_write)) WITHOUT ROWID;";
 
 /// How often a user has read or written a table, in the statements that the history has.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,30 +27,6 @@ pub struct TableUser {
     /// When the last of these statements ended, in ms since the Unix epoch.
     pub last_ms: u64,
     pub last_job: JobId,
-}
-
-/// Creates the tables. Empties them if the history has statements that an older version has written.
-pub(super) fn open(connection: &Connection) -> rusqlite::Result<()> {
-    connection.execute_batch(TABLES)?;
-    connection.execute_batch(load::TABLES)?;
-    let unknown = "SELECT 1 FROM statements WHERE job > (SELECT last_job FROM indexed)";
-    if connection.prepare(unknown)?.exists([])? {
-        tracing::info!(
-            "the history is being indexed: until then, charts and the users of tables lack older statements"
-        );
-        connection.execute_batch(
-            "BEGIN; DELETE FROM labels; DELETE FROM table_users; DELETE FROM pool_minutes;
-             UPDATE indexed SET (first_job, last_job) = (SELECT max(job) + 1, max(job) FROM statements); COMMIT;",
-        )?;
-    }
-    Ok(())
-}
-
-/// The lowest job number that the index covers. 0 = it is complete.
-pub(super) fn first_job(connection: &Connection) -> rusqlite::Result<u64> {
-    connection
-        .prepare_cached("SELECT first_job FROM indexed")?
-        .query_row([], |row| row.get(0))
 }
 
 /// Labels are hashes, because a million statements have several millions of them.
@@ -86,36 +60,24 @@ fn tables(record: &StatementRecord) -> impl Iterator<Item = (&String, bool)> {
 /// Changes the index within one transaction. Call [`IndexWriter::finish`] before the commit.
 pub(super) struct IndexWriter<'a> {
     connection: &'a Connection,
-    first_job: u64,
     loads: Loads,
 }
 
 impl<'a> IndexWriter<'a> {
-    pub(super) fn new(connection: &'a Connection) -> rusqlite::Result<Self> {
-        Ok(Self::down_to(connection, first_job(connection)?))
-    }
-
-    /// A writer that extends the index down to `first_job`. The caller adds the statements that this concerns.
-    pub(super) fn down_to(connection: &'a Connection, first_job: u64) -> Self {
+    pub(super) fn new(connection: &'a Connection) -> Self {
         Self {
             connection,
-            first_job,
             loads: Loads::new(),
         }
     }
 
     pub(super) fn add(&mut self, record: &StatementRecord) -> rusqlite::Result<()> {
-        if record.job >= self.first_job {
-            load::count(&mut self.loads, record);
-        }
+        load::count(&mut self.loads, record);
         self.add_names(record)
     }
 
     /// Adds only the tags and tables of a statement.
     pub(super) fn add_names(&self, record: &StatementRecord) -> rusqlite::Result<()> {
-        if record.job < self.first_job {
-            return Ok(());
-        }
         self.for_each_label(record, "INSERT OR IGNORE INTO labels VALUES (?1, ?2)")?;
         let count = "INSERT INTO table_users VALUES (?1, ?2, ?3, 1, ?4, ?5) ON CONFLICT DO UPDATE SET
                      statements = statements + 1, last_job = iif(?4 > last_ms, ?5, last_job), last_ms = max(last_ms, ?4)";
@@ -133,9 +95,6 @@ impl<'a> IndexWriter<'a> {
     }
 
     pub(super) fn remove_names(&self, record: &StatementRecord) -> rusqlite::Result<()> {
-        if record.job < self.first_job {
-            return Ok(());
-        }
         self.for_each_label(record, "DELETE FROM labels WHERE label = ?1 AND job = ?2")?;
         for (name, is_write) in tables(record) {
             for sql in [
@@ -160,12 +119,7 @@ impl<'a> IndexWriter<'a> {
     }
 
     pub(super) fn finish(self) -> rusqlite::Result<()> {
-        load::write(self.connection, &self.loads)?;
-        let update = "UPDATE indexed SET first_job = ?1, last_job = ifnull((SELECT max(job) FROM statements), 0)";
-        self.connection
-            .prepare_cached(update)?
-            .execute([self.first_job])
-            .map(drop)
+        load::write(self.connection, &self.loads)
     }
 }
 

@@ -13,7 +13,7 @@ const MINUTE_MS: u64 = 60_000;
 const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
 
 pub(super) const TABLES: &str = "
-    CREATE TABLE IF NOT EXISTS pool_minutes (
+    CREATE TABLE pool_minutes (
         from_ms INTEGER NOT NULL, pool TEXT NOT NULL, running_ms INTEGER NOT NULL, waiting_ms INTEGER NOT NULL,
         longest_wait_ms INTEGER NOT NULL, PRIMARY KEY (from_ms, pool)) WITHOUT ROWID;";
 

@@ -78,7 +78,7 @@ impl History {
     /// When the history's file cannot be read.
     pub async fn run_times(&self, search: Search) -> Result<Vec<RunTime>, HistoryError> {
         self.read(move |connection| {
-            let Selection { sql, values, .. } = search.selection(connection, None)?;
+            let Selection { sql, values, .. } = search.selection(None);
             let failed = StatementState::Failed as i32;
             let sql = format!(
                 "SELECT user, count(*), sum(state = {failed}), sum(ran_ms) {sql}
@@ -215,12 +215,12 @@ impl Search {
         if !states.is_empty() && !states.iter().any(|state| state.has_ended()) {
             return Ok(SearchPage::default());
         }
-        let selection = self.selection(connection, None)?;
+        let selection = self.selection(None);
         let (page, is_complete) = self.collect(connection, selection, MAX_READ_WITHOUT_INDEX)?;
         if is_complete {
             return Ok(page);
         }
-        let selection = self.selection(connection, text_query(connection, &self.filter.text)?)?;
+        let selection = self.selection(text_query(connection, &self.filter.text)?);
         Ok(self.collect(connection, selection, NO_LIMIT)?.0)
     }
 
@@ -259,22 +259,14 @@ impl Search {
     }
 
     /// Selects the statements that may match. `text_query` is for the text index.
-    fn selection(
-        &self,
-        connection: &Connection,
-        text_query: Option<String>,
-    ) -> rusqlite::Result<Selection> {
+    fn selection(&self, text_query: Option<String>) -> Selection {
         let (filter, mut condition) = (&self.filter, self.sql_condition());
-        let mut labels = Vec::new();
-        if index::first_job(connection)? == 0 {
-            labels.extend(filter.tag.as_deref().map(index::tag_label));
-            labels.extend(
-                filter
-                    .table
-                    .as_ref()
-                    .map(|it| index::table_label(&it.to_lowercase())),
-            );
-        }
+        let tag = filter.tag.as_deref().map(index::tag_label);
+        let table = filter
+            .table
+            .as_ref()
+            .map(|it| index::table_label(&it.to_lowercase()));
+        let mut labels: Vec<_> = tag.into_iter().chain(table).collect();
         let is_of_one_user = filter.user.is_some() || self.owner.is_some();
         // CROSS JOIN makes SQLite start with the table on its left.
         let (tables, job_column) = if let Some(query) = text_query {
@@ -302,11 +294,11 @@ impl Search {
             );
             condition.sql.push(')');
         }
-        Ok(Selection {
+        Selection {
             sql: format!("FROM {tables} WHERE {}", condition.sql),
             values: condition.values,
             job_column,
-        })
+        }
     }
 
     /// The conditions that can be checked with the table `statements`. The table has no texts and no tags.

@@ -26,10 +26,10 @@ use crate::{Disk, Interrupted, Threads};
 const MAX_CONCURRENT_READS: usize = 4;
 /// How long an operation waits while another connection has locked the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const VERSION: i64 = 1;
+const VERSION: i64 = 2;
 
 /// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
-/// ms.
+/// ms. `trigrams` is a view of the text index, and stores nothing.
 const TABLES: &str = "
     CREATE TABLE statements (
         job INTEGER PRIMARY KEY, session TEXT NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
@@ -37,9 +37,7 @@ const TABLES: &str = "
     CREATE TABLE records (job INTEGER PRIMARY KEY, record BLOB NOT NULL);
     CREATE VIRTUAL TABLE texts USING fts5 (
         text, content='', contentless_delete=1, tokenize='trigram', detail='none');
-    PRAGMA user_version = 1;";
-/// A view of the entries of the text index. It stores nothing.
-const TRIGRAMS: &str = "CREATE VIRTUAL TABLE IF NOT EXISTS trigrams USING fts5vocab (texts, row)";
+    CREATE VIRTUAL TABLE trigrams USING fts5vocab (texts, row);";
 
 /// The history's file cannot be read or written.
 #[derive(Debug, Error)]
@@ -50,8 +48,8 @@ pub enum HistoryError {
     Damaged(#[from] prost::DecodeError),
     #[error("{0} cannot be replaced")]
     Replace(PathBuf, #[source] std::io::Error),
-    #[error("the history was written by a newer version of Libra (format {0})")]
-    Newer(i64),
+    #[error("the history has format {0}, and this version of Libra reads only format {VERSION}")]
+    Format(i64),
     #[error(transparent)]
     Interrupted(#[from] Interrupted),
 }
@@ -139,31 +137,13 @@ impl History {
         self.change(move |transaction| {
             let mut n_added = 0;
             let mut additions = Additions::default();
-            let mut index = IndexWriter::new(transaction)?;
+            let mut index = IndexWriter::new(transaction);
             for statement in &statements {
                 n_added += usize::from(insert(transaction, statement, &mut additions, &mut index)?);
             }
             additions.write(transaction)?;
             index.finish()?;
             Ok(n_added)
-        })
-        .await
-    }
-
-    /// Indexes at most `limit` of the statements that an older version has written. Returns whether some are left.
-    pub(super) async fn extend_index(&self, limit: usize) -> Result<bool, HistoryError> {
-        self.change(move |transaction| {
-            let mut query = transaction
-                .prepare("SELECT record FROM records WHERE job < ?1 ORDER BY job DESC LIMIT ?2")?;
-            let bounds = params![index::first_job(transaction)?, limit];
-            let records = query
-                .query_and_then(bounds, record_of)?
-                .collect::<Result<Vec<_>, _>>()?;
-            let first_job = records.last().map_or(0, |it| it.job);
-            let mut index = IndexWriter::down_to(transaction, first_job);
-            records.iter().try_for_each(|it| index.add(it))?;
-            index.finish()?;
-            Ok(first_job != 0)
         })
         .await
     }
@@ -185,7 +165,7 @@ impl History {
             let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
             let old =
                 "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3";
-            let index = IndexWriter::new(transaction)?;
+            let index = IndexWriter::new(transaction);
             let mut records =
                 transaction.prepare(&format!("SELECT record FROM records WHERE job IN ({old})"))?;
             // A damaged record must not keep the history from shrinking.
@@ -292,15 +272,21 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
     match version {
         0 => {
             connection.pragma_update(None, "journal_mode", "wal")?;
-            connection.execute_batch(&format!("BEGIN; {TABLES} COMMIT;"))?;
+            let tables = [
+                TABLES,
+                sums::TABLES,
+                batch_table::TABLES,
+                index::TABLES,
+                load::TABLES,
+            ]
+            .concat();
+            connection.execute_batch(&format!(
+                "BEGIN; {tables} PRAGMA user_version = {VERSION}; COMMIT;"
+            ))?;
         }
         VERSION => {}
-        newer => return Err(HistoryError::Newer(newer)),
+        other => return Err(HistoryError::Format(other)),
     }
-    connection.execute_batch(TRIGRAMS)?;
-    connection.execute_batch(sums::TABLES)?;
-    connection.execute_batch(batch_table::TABLES)?;
-    index::open(&connection)?;
     Ok(connection)
 }
 

@@ -19,42 +19,35 @@ const DAYS_KEPT: u64 = 397;
 /// Maximum number of tags per user and day that get their own sums. Further tags are not counted.
 const MAX_TAGS: u64 = 1_000;
 
-/// SQL that creates the tables. Versions of Libra that do not know these tables can still use the file.
-/// `more_usage_sums` is a table of its own, because older builds could not write to a `usage_sums` with more columns.
+/// SQL that creates the tables.
 pub(super) const TABLES: &str = "
-    CREATE TABLE IF NOT EXISTS counted_days (
+    CREATE TABLE counted_days (
         day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
-    CREATE TABLE IF NOT EXISTS usage_sums (
+    CREATE TABLE usage_sums (
         day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, statements INTEGER NOT NULL,
         core_ms INTEGER NOT NULL, read_bytes INTEGER NOT NULL, written_bytes INTEGER NOT NULL,
         shuffle_bytes INTEGER NOT NULL, spill_bytes INTEGER NOT NULL, tasks INTEGER NOT NULL,
-        failed_tasks INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS more_usage_sums (
-        day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, core_wait_ms INTEGER NOT NULL,
+        failed_tasks INTEGER NOT NULL, core_wait_ms INTEGER NOT NULL,
         preempted_tasks INTEGER NOT NULL, preempted_core_ms INTEGER NOT NULL, reused_results INTEGER NOT NULL,
         saved_core_ms INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
 
-const ALL_SUMS: &str = "usage_sums NATURAL LEFT JOIN more_usage_sums";
-
-const ADD_MORE: &str = "
-    INSERT INTO more_usage_sums VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
-    ON CONFLICT DO UPDATE SET core_wait_ms = core_wait_ms + ?5, preempted_tasks = preempted_tasks + ?6,
-        preempted_core_ms = preempted_core_ms + ?7, reused_results = reused_results + ?8, saved_core_ms = saved_core_ms + ?9";
-
 const ADD: &str = "
-    INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12
+    INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17
     WHERE ?4 = '' OR EXISTS (SELECT 1 FROM usage_sums WHERE (day, user, pool, tag) = (?1, ?2, ?3, ?4))
-        OR (SELECT count(*) FROM usage_sums WHERE (day, user, pool) = (?1, ?2, ?3)) < ?13
+        OR (SELECT count(*) FROM usage_sums WHERE (day, user, pool) = (?1, ?2, ?3)) < ?18
     ON CONFLICT DO UPDATE SET statements = statements + excluded.statements, core_ms = core_ms + excluded.core_ms,
         read_bytes = read_bytes + excluded.read_bytes, written_bytes = written_bytes + excluded.written_bytes,
         shuffle_bytes = shuffle_bytes + excluded.shuffle_bytes, spill_bytes = spill_bytes + excluded.spill_bytes,
-        tasks = tasks + excluded.tasks, failed_tasks = failed_tasks + excluded.failed_tasks";
+        tasks = tasks + excluded.tasks, failed_tasks = failed_tasks + excluded.failed_tasks,
+        core_wait_ms = core_wait_ms + excluded.core_wait_ms, preempted_tasks = preempted_tasks + excluded.preempted_tasks,
+        preempted_core_ms = preempted_core_ms + excluded.preempted_core_ms,
+        reused_results = reused_results + excluded.reused_results, saved_core_ms = saved_core_ms + excluded.saved_core_ms";
 
 /// The columns for [`sum_of`].
 const SUMS: &str = "sum(statements), sum(core_ms), sum(read_bytes), sum(written_bytes), sum(shuffle_bytes), \
-                    sum(spill_bytes), sum(tasks), sum(failed_tasks), ifnull(sum(core_wait_ms), 0), \
-                    ifnull(sum(preempted_tasks), 0), ifnull(sum(preempted_core_ms), 0), \
-                    ifnull(sum(reused_results), 0), ifnull(sum(saved_core_ms), 0)";
+                    sum(spill_bytes), sum(tasks), sum(failed_tasks), sum(core_wait_ms), \
+                    sum(preempted_tasks), sum(preempted_core_ms), \
+                    sum(reused_results), sum(saved_core_ms)";
 
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +131,7 @@ impl UsageReport {
     pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
         let (name, rows) = self.name_and_rows();
         let sql = format!(
-            "SELECT {SUMS}, {name} FROM {ALL_SUMS}
+            "SELECT {SUMS}, {name} FROM usage_sums
              WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3)
              GROUP BY {name} ORDER BY sum(core_ms) DESC, {name}"
         );
@@ -229,7 +222,7 @@ fn sum(a: Usage, b: Usage) -> Usage {
 
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
     let usage = sum.usage.unwrap_or_default();
-    let added = transaction.prepare_cached(ADD)?.execute(params![
+    transaction.prepare_cached(ADD)?.execute(params![
         day,
         sum.user,
         sum.pool,
@@ -242,23 +235,13 @@ fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Res
         usage.spill_bytes,
         usage.tasks,
         usage.failed_tasks,
+        usage.core_wait_ms,
+        usage.preempted_tasks,
+        usage.preempted_core_ms,
+        usage.reused_results,
+        usage.saved_core_ms,
         MAX_TAGS,
     ])?;
-    if added > 0
-        && (usage.core_wait_ms > 0 || usage.preempted_tasks > 0 || usage.reused_results > 0)
-    {
-        transaction.prepare_cached(ADD_MORE)?.execute(params![
-            day,
-            sum.user,
-            sum.pool,
-            sum.tag,
-            usage.core_wait_ms,
-            usage.preempted_tasks,
-            usage.preempted_core_ms,
-            usage.reused_results,
-            usage.saved_core_ms
-        ])?;
-    }
     Ok(())
 }
 
@@ -281,7 +264,7 @@ pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<Counte
 
 pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDay> {
     let sql = format!(
-        "SELECT {SUMS}, user, pool, tag FROM {ALL_SUMS} WHERE day = ?1 GROUP BY user, pool, tag"
+        "SELECT {SUMS}, user, pool, tag FROM usage_sums WHERE day = ?1 GROUP BY user, pool, tag"
     );
     let mut query = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
@@ -314,7 +297,6 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
         return Ok(());
     }
     transaction.execute("DELETE FROM usage_sums WHERE day = ?1", [day])?;
-    transaction.execute("DELETE FROM more_usage_sums WHERE day = ?1", [day])?;
     transaction.execute(
         "INSERT OR REPLACE INTO counted_days VALUES (?1, ?2, ?3, TRUE)",
         [day, theirs.0, theirs.1],
@@ -328,7 +310,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "more_usage_sums", "counted_days"] {
+    for table in ["usage_sums", "counted_days"] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }

@@ -503,30 +503,6 @@ async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
 }
 
 #[tokio::test]
-async fn the_file_of_an_older_version_is_indexed_while_it_is_used() {
-    let mut kept = TestHistory::with([1, 3, 4].map(|job| reading_salaries(job, "ann"))).await;
-    let as_before =
-        "DROP TABLE labels; DROP TABLE table_users; DROP TABLE pool_minutes; DROP TABLE indexed";
-    kept.history
-        .change(move |it| Ok(it.execute_batch(as_before)?))
-        .await
-        .unwrap();
-    kept.history = History::open(kept.folder.path().join("history.sqlite"))
-        .await
-        .unwrap();
-    let more = [2, 5].map(|job| Arc::new(reading_salaries(job, "ann")));
-    kept.history.write(more.into()).await.unwrap();
-    for is_incomplete in [true, true, false] {
-        assert_eq!(kept.history.extend_index(2).await.unwrap(), is_incomplete);
-        assert_eq!(
-            kept.jobs(|f| f.table = Some("salaries".into())).await,
-            [5, 4, 3, 2, 1]
-        );
-    }
-    assert_eq!(readers_of_salaries(&kept.history).await, ["ann 5 job-5"]);
-}
-
-#[tokio::test]
 async fn the_load_is_the_same_before_and_after_a_statement_is_stored() {
     let ended = StatementRecord {
         submitted_at_ms: HOUR - 10_000,
@@ -556,4 +532,14 @@ async fn the_load_is_the_same_before_and_after_a_statement_is_stored() {
             [[0, 120, 130], [90, 40, 160], [10, 60, 70]]
         );
     }
+}
+
+#[tokio::test]
+async fn a_file_of_another_format_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("history.db");
+    let file = rusqlite::Connection::open(&path).unwrap();
+    file.pragma_update(None, "user_version", 1).unwrap();
+    let error = History::open(path).await.unwrap_err();
+    assert!(error.to_string().contains("has format 1"), "{error}");
 }

@@ -242,8 +242,7 @@ impl Peers {
     }
 
     /// Starts to read a result that `node` is still writing, from `position` on. The returned stream has the new
-    /// records as soon as they are written. Returns an error if the node runs an older version of Libra without this
-    /// call.
+    /// records as soon as they are written.
     pub async fn follow_result(
         &self,
         node: NodeId,
@@ -265,8 +264,7 @@ impl Peers {
             .map_err(|status| PeerError::failed(node, status))
     }
 
-    /// Starts to read the statements that `node` has in its history and this node may lack. Returns an error if the
-    /// node runs an older version of Libra without this call.
+    /// Starts to read the statements that `node` has in its history and this node may lack.
     pub(crate) async fn read_history(
         &self,
         node: NodeId,

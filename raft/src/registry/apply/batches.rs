@@ -13,7 +13,6 @@ use libra_proto::types::{BatchId, ErrorClass};
 use super::{Outcome, Step, done, malformed};
 use crate::registry::batch_index::{deadline_ms, must_stop};
 use crate::registry::error::{over_limit, reject};
-use crate::registry::records::LIVY_LEVEL;
 
 impl Step<'_> {
     pub(super) fn launch_batch(&mut self, command: &LaunchBatch) -> Outcome {
@@ -111,8 +110,7 @@ impl Step<'_> {
             return Err(reject(RejectionCode::DriverRefused, id.to_string()));
         }
         let holders = self.registry.holders(&command.log_nodes);
-        let has_tables = self.registry.feature_level() >= LIVY_LEVEL
-            && !(command.reads.is_empty() && command.writes.is_empty());
+        let has_tables = !(command.reads.is_empty() && command.writes.is_empty());
         self.registry.update_batch(id, |batch| {
             batch.driver = Some(driver);
             if has_tables {

@@ -6,16 +6,11 @@ use libra_proto::registry::{
     MoveCursor, NoteAnswer, Rejection, RejectionCode, SessionRecord, StatementRecord,
     StatementState, Submit, TouchSession, UpdateOperation,
 };
-use libra_proto::types::THRIFT_LEVEL;
 use libra_proto::types::{ErrorClass, JobId};
 
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed};
 use crate::registry::lost_state;
-use crate::registry::records::LIVY_LEVEL;
-
-/// Maximum number of streaming queries on each Spark server, unless the settings contain another limit.
-const DEFAULT_STREAMING_QUERIES: u64 = 20;
 
 impl Step<'_> {
     /// Records the node to which the client of a forwarded operation is connected, or that this connection is lost.
@@ -91,10 +86,7 @@ impl Step<'_> {
     pub(super) fn check_streaming_queries(&self, command: &Submit) -> Result<(), Rejection> {
         let session = self.session(&command.session_id)?;
         let settings = self.registry.records.settings.unwrap_or_default();
-        let limit = match settings.streaming_queries {
-            0 => DEFAULT_STREAMING_QUERIES,
-            limit => limit.into(),
-        };
+        let limit = settings.streaming_queries.into();
         let (endpoint, user) = (session.endpoint.as_str(), command.user.as_str());
         let need = Need {
             code: RejectionCode::TooManyStreamingQueries,
@@ -162,7 +154,6 @@ impl Step<'_> {
 
     /// Compares and sets, so that two nodes never send different pages for one call. No actor needs to hear of it.
     pub(super) fn move_cursor(&mut self, command: &MoveCursor) -> Outcome {
-        self.check_level(THRIFT_LEVEL)?;
         let job = JobId(command.job);
         let is_expected = self.statement(job)?.cursor == command.expected;
         if is_expected {
@@ -215,10 +206,7 @@ impl Step<'_> {
 
     /// The data about the client for the record of its new session; `None` if the session has no Spark Connect client.
     pub(super) fn client_of(&self, command: &CreateSession) -> Option<ClientSession> {
-        let mut client = command.client.as_deref()?.clone();
-        if self.registry.feature_level() < LIVY_LEVEL {
-            client.livy = None;
-        }
+        let client = command.client.as_deref()?.clone();
         // An unknown pool is ignored here, because the client's first statement will be refused.
         let pool = self.known_pool(&client.pool).map(|it| it.name.clone());
         Some(ClientSession {

@@ -5,17 +5,11 @@
 //! the next one. A build must stop at a level that it does not know ([`Registry::is_beyond`]).
 
 use libra_proto::events::{FeatureLevelRaised, event};
-#[cfg(test)]
-use libra_proto::registry::PoolRecord;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Command, RaiseFeatureLevel, RejectionCode};
-use libra_proto::types::{SERVER_GROUPS_LEVEL, USERS_LEVEL};
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::over_limit;
-use crate::registry::records::OLDEST_LEVEL;
-#[cfg(test)]
-use crate::registry::records::TEST_LEVEL;
 use crate::registry::state::Registry;
 
 impl Step<'_> {
@@ -45,32 +39,11 @@ impl Step<'_> {
             return refused(self.registry.known_level);
         }
         self.registry.records.feature_level = level;
-        self.begin_locks();
-        if present < SERVER_GROUPS_LEVEL && level >= SERVER_GROUPS_LEVEL {
-            self.assume_all_pools_used();
-        }
         self.settings_changed();
         self.emit(event::Kind::FeatureLevelRaised(FeatureLevelRaised {
             level,
         }));
-        if present < USERS_LEVEL && level >= USERS_LEVEL {
-            self.begin_users();
-        }
         Ok(done(true))
-    }
-
-    /// A difference in behaviour for tests: from [`TEST_LEVEL`] on, pools get twice the weight.
-    #[cfg(test)]
-    pub(super) fn differ_at_test_level(&self, pool: PoolRecord) -> PoolRecord {
-        let factor = if self.registry.feature_level() < TEST_LEVEL {
-            1
-        } else {
-            2
-        };
-        PoolRecord {
-            weight: pool.weight.saturating_mul(factor),
-            ..pool
-        }
     }
 }
 
@@ -86,20 +59,6 @@ impl Registry {
             .level_of_nodes()
             .is_none_or(|newest| raise.level <= newest);
         raise.level > self.known_level && passes
-    }
-
-    /// Whether the log was begun by a build that is too old. In such a log, the first node registers with a level below
-    /// [`OLDEST_LEVEL`]. This build would apply such a log differently.
-    ///
-    /// The registry of build 48bcabc begins at level 9. Its logs are safe all the same, because they raise the level
-    /// to 10 before any command except the registration of nodes.
-    pub(super) fn is_of_older_log(&self, command: &Command) -> bool {
-        let Some(Kind::RegisterNode(register)) = &command.kind else {
-            return false;
-        };
-        let is_empty = self.records.nodes.is_empty() && self.records.settings.is_none();
-        let node = register.node.as_ref();
-        is_empty && node.is_some_and(|node| node.feature_level < OLDEST_LEVEL)
     }
 
     /// The newest feature level that all registered nodes know; `None` without nodes.

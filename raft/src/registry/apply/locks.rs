@@ -6,7 +6,7 @@
 use libra_proto::registry::{
     FolderVersions, FreeLocks, Lock, LockOwner, StatementError, SyncLocks,
 };
-use libra_proto::types::{BatchId, ErrorClass, JobId, TABLE_LOCKS_LEVEL};
+use libra_proto::types::{BatchId, ErrorClass, JobId};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -20,10 +20,10 @@ const MAX_PROCESSES_PER_SERVER: usize = 64;
 const MAX_NAMES_IN_ERROR: usize = 5;
 
 impl Step<'_> {
-    /// Gives the registry its id, once it has reached the feature level of locks.
-    pub(super) fn begin_locks(&mut self) {
+    /// Gives the registry its id, unless it has one.
+    pub(super) fn ensure_registry_id(&mut self) {
         let records = &mut self.registry.records;
-        if records.feature_level < TABLE_LOCKS_LEVEL || records.folder_versions.is_some() {
+        if records.folder_versions.is_some() {
             return;
         }
         let mut seed = self.now.to_be_bytes().to_vec();
@@ -33,11 +33,9 @@ impl Step<'_> {
             registry_id: format!("{:016x}", xxh3_64(&seed)),
             ..FolderVersions::default()
         });
-        self.settings_changed();
     }
 
     pub(super) fn sync_locks(&mut self, command: &SyncLocks) -> Outcome {
-        self.check_level(TABLE_LOCKS_LEVEL)?;
         let reported = command.owner.as_ref().ok_or_else(|| malformed("owner"))?;
         let location = self.location_of(reported);
         let jobs: Vec<u64> = reported
@@ -130,7 +128,6 @@ impl Step<'_> {
     }
 
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
-        self.check_level(TABLE_LOCKS_LEVEL)?;
         let records = &mut self.registry.records;
         let owners = &mut records.lock_owners;
         let freed: Vec<Lock> = match (command.silent_since, owners.get_mut(&command.process)) {

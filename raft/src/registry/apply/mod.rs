@@ -46,7 +46,7 @@ use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, Change, JobId};
 use thiserror::Error;
 
-use super::error::{over_limit, reject};
+use super::error::reject;
 use super::records::LogPosition;
 use super::state::Registry;
 
@@ -55,15 +55,8 @@ type Outcome = Result<applied::Result, Rejection>;
 
 /// Why the node must stop: it would apply commands differently from the other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub(crate) enum UnsupportedLevel {
-    #[error("the cluster uses data formats that this version of Libra does not support")]
-    TooNew,
-    #[error(
-        "the log was begun by a version of Libra that is too old: run the version before this one, take a snapshot \
-         with `libra admin snapshot`, then start this version"
-    )]
-    TooOld,
-}
+#[error("the cluster uses data formats that this version of Libra does not support")]
+pub(crate) struct UnsupportedLevel;
 
 /// A command while it is being applied, with the changes and events that it causes.
 struct Step<'a> {
@@ -112,8 +105,7 @@ impl Registry {
     /// Applies the commands of a log entry, in order.
     ///
     /// # Errors
-    /// If a command raises the feature level beyond what this build knows, or shows that the log is too old for this
-    /// build.
+    /// If a command raises the feature level beyond what this build knows.
     pub(crate) fn apply_entry(
         &mut self,
         index: u64,
@@ -126,13 +118,10 @@ impl Registry {
         self.advance(index, term);
         let applied = (0..).zip(commands).map(|(ordinal, command)| {
             if self.is_beyond(command) {
-                return Err(UnsupportedLevel::TooNew);
+                return Err(UnsupportedLevel);
             }
             if !is_new {
                 return Ok(answer(Ok(done(false))));
-            }
-            if self.is_of_older_log(command) {
-                return Err(UnsupportedLevel::TooOld);
             }
             Ok(self.apply_at((index, ordinal), command, changes, events))
         });
@@ -261,16 +250,6 @@ impl Step<'_> {
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
         }
-    }
-
-    /// Refuses a command that older builds do not know, while the registry's feature level is below `wanted`.
-    fn check_level(&self, wanted: u32) -> Result<(), Rejection> {
-        let level = self.registry.feature_level();
-        if level >= wanted {
-            return Ok(());
-        }
-        let (code, wanted) = (RejectionCode::FeatureLevel, wanted.to_string());
-        Err(over_limit(code, wanted, level.into()))
     }
 
     /// The requester of the command, as it is stored in records. `None` if a node acts on its own.

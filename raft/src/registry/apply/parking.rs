@@ -5,8 +5,7 @@ use libra_proto::registry::{
     Submit, TakeUploads,
 };
 use libra_proto::types::{
-    SERVER_GROUPS_LEVEL, UPLOAD_OBJECT, group_name, parked_endpoint, session_of_endpoint,
-    stored_group,
+    UPLOAD_OBJECT, group_name, parked_endpoint, session_of_endpoint, stored_group,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -25,7 +24,6 @@ const MAX_RELEASED_SESSIONS: usize = 1_000;
 
 impl Step<'_> {
     pub(super) fn place_session(&mut self, command: &PlaceSession) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         let id = command.session_id.as_str();
         let session = self.session_at(id, command.epoch)?;
         if !session.state().is_live() {
@@ -169,10 +167,9 @@ impl Step<'_> {
     /// another session. A user who had state in the earlier one is told, so that no write goes to another schema.
     pub(super) fn note_pool_use(&mut self, command: &Submit) {
         let (id, used) = (command.session_id.as_str(), pool_use(command));
-        if !self.registry.has_server_groups()
-            || self
-                .session(id)
-                .is_ok_and(|it| it.used_pools.contains(&used))
+        if self
+            .session(id)
+            .is_ok_and(|it| it.used_pools.contains(&used))
         {
             return;
         }
@@ -212,29 +209,6 @@ impl Step<'_> {
         });
     }
 
-    /// Before server groups, sessions did not record their pools. So each of their users may have used each pool.
-    pub(super) fn assume_all_pools_used(&mut self) {
-        let pools: Vec<String> = self.registry.pools().map(|it| it.name.clone()).collect();
-        for id in self
-            .registry
-            .records
-            .sessions
-            .keys()
-            .cloned()
-            .collect::<Vec<_>>()
-        {
-            self.registry.amend_session(&id, |session| {
-                let used = session
-                    .users
-                    .iter()
-                    .rev()
-                    .flat_map(|user| pools.iter().map(|pool| hash_of_use(*user, pool)));
-                session.used_pools = used.take(MAX_USED_POOLS).collect();
-            });
-            self.session_changed(&id);
-        }
-    }
-
     /// A server deletes the uploads of the sessions that end on it. Those of a parked session wait for the next server.
     pub(super) fn release_uploads(&mut self, id: &str) {
         let records = &mut self.registry.records;
@@ -259,7 +233,6 @@ impl Step<'_> {
     }
 
     pub(super) fn take_uploads(&mut self, command: &TakeUploads) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         let group = self
             .registry
             .records
@@ -275,9 +248,5 @@ impl Step<'_> {
 }
 
 fn pool_use(command: &Submit) -> u64 {
-    hash_of_use(lost_state::hash_of(&command.user), &command.pool)
-}
-
-fn hash_of_use(user_hash: u64, pool: &str) -> u64 {
-    xxh3_64_with_seed(pool.as_bytes(), user_hash)
+    xxh3_64_with_seed(command.pool.as_bytes(), lost_state::hash_of(&command.user))
 }

@@ -6,7 +6,6 @@ use libra_proto::registry::{
     DeletePool, PausePool, PoolRecord, PutPool, Rejection, RejectionCode, SchedulingMode,
     SeedPools, applied,
 };
-use libra_proto::types::RESERVES_LEVEL;
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
@@ -20,7 +19,11 @@ impl Step<'_> {
         let mut changed = false;
         for pool in &command.pools {
             if !self.registry.records.pools.contains_key(&pool.name) {
-                self.set_pool(self.at_present_level(pool.clone()));
+                let mut pool = pool.clone();
+                if self.check_group(pool.group()).is_err() {
+                    pool.server_group.clear();
+                }
+                self.set_pool(pool);
                 changed = true;
             }
         }
@@ -31,8 +34,6 @@ impl Step<'_> {
         let pool = command.pool.clone().ok_or_else(|| malformed("pool"))?;
         check(&pool)?;
         self.check_group(pool.group())?;
-        #[cfg(test)]
-        let pool = self.differ_at_test_level(pool);
         let is_part = !command.changed.is_empty();
         let pool = if is_part {
             let mut present = self.known_pool(&pool.name)?.clone();
@@ -47,7 +48,7 @@ impl Step<'_> {
         let present = self.registry.records.pools.get(&pool.name);
         // A change of a pool's settings does not pause or resume the pool.
         let paused = present.is_some_and(|present| present.paused);
-        let pool = self.at_present_level(PoolRecord { paused, ..pool });
+        let pool = PoolRecord { paused, ..pool };
         if present != Some(&pool) {
             self.set_pool(pool.clone());
         }
@@ -70,21 +71,6 @@ impl Step<'_> {
             self.set_pool(pool);
         }
         Ok(done(changed))
-    }
-
-    /// Removes the settings that older nodes would not store.
-    fn at_present_level(&self, mut pool: PoolRecord) -> PoolRecord {
-        if self.registry.feature_level() < RESERVES_LEVEL {
-            (
-                pool.reserved_slots,
-                pool.reserved_cores,
-                pool.preempt_after_ms,
-            ) = (0, 0, None);
-        }
-        if self.check_group(pool.group()).is_err() {
-            pool.server_group.clear();
-        }
-        pool
     }
 
     fn set_pool(&mut self, pool: PoolRecord) {

@@ -6,7 +6,7 @@
 use libra_proto::registry::{
     ReportReuse, ResultManifest, Reuse, ReuseReport, StatementRecord, StatementState, Submit,
 };
-use libra_proto::types::{JobId, REUSE_LEVEL};
+use libra_proto::types::JobId;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::ends::{End, timeout_error};
@@ -31,7 +31,6 @@ impl Step<'_> {
     }
 
     pub(super) fn report_reuse(&mut self, command: &ReportReuse) -> Outcome {
-        self.check_level(REUSE_LEVEL)?;
         let job = JobId(command.job);
         let report = command.report.as_ref().ok_or_else(|| malformed("report"))?;
         let statement = self.statement(job)?;

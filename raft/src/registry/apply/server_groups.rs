@@ -12,8 +12,8 @@ use libra_proto::registry::{
     ServerGroupSample, ServerKind, ServerRecord, ServerState,
 };
 use libra_proto::types::{
-    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, SERVER_GROUPS_LEVEL,
-    ServerGroupName, parked_endpoint, stored_group,
+    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, parked_endpoint,
+    stored_group,
 };
 
 use super::ends::End;
@@ -29,7 +29,6 @@ const BY_OPERATOR: &str = "an administrator has asked for it";
 
 impl Step<'_> {
     pub(super) fn put_server_group(&mut self, command: &PutServerGroup) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         let name = command.name.as_str();
         let present = self.registry.group_settings(name);
         if present.is_some() && present == command.settings.as_ref() {
@@ -109,7 +108,6 @@ impl Step<'_> {
     }
 
     pub(super) fn replace_servers(&mut self, command: &ReplaceServers) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         self.check_group(&command.server_group)?;
         let mut ids = self.replaceable_servers(&command.server_group);
         ids.retain(|id| {
@@ -143,7 +141,6 @@ impl Step<'_> {
     }
 
     pub(super) fn scale_server_group(&mut self, command: &ScaleServerGroup) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         let (name, id, action) = (&command.server_group, &command.server, command.action());
         self.check_revision(name, command.revision)?;
         let server = self
@@ -346,7 +343,6 @@ impl Step<'_> {
     }
 
     pub(super) fn note_launch_hash(&mut self, command: &NoteLaunchHash) -> Outcome {
-        self.check_level(SERVER_GROUPS_LEVEL)?;
         let node = self
             .registry
             .records
@@ -400,11 +396,7 @@ impl Step<'_> {
 
     /// Adds a change of a server to the events, and to the history of its group.
     pub(super) fn log_server(&mut self, id: &str, action: ServerAction, reason: &str) {
-        if let Some(server) = self
-            .registry
-            .server(id)
-            .filter(|_| self.registry.has_server_groups())
-        {
+        if let Some(server) = self.registry.server(id) {
             let group = server.group().to_owned();
             self.log_change(&group, id, action, reason);
         }

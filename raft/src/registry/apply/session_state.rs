@@ -252,10 +252,7 @@ impl Step<'_> {
         reason: &str,
         is_lost: impl Fn(&StatementRecord) -> bool,
     ) -> bool {
-        let session = self
-            .session(id)
-            .ok()
-            .filter(|_| self.registry.has_server_groups());
+        let session = self.session(id).ok();
         // The new epoch would lose the rows that go straight to a client on another server.
         let may_stream = self.registry.running_statements().any(|it| {
             it.session_id == id
@@ -302,12 +299,10 @@ impl Step<'_> {
         has_changed
     }
 
-    /// The number of the last change of the session's state. 0 while older nodes would not store it.
+    /// The number of the last change of the session's state.
     fn last_state_change(&self, id: &str) -> u64 {
         let state = self.registry.records.session_states.get(id);
-        state
-            .filter(|_| self.registry.has_server_groups())
-            .map_or(0, |it| it.last)
+        state.map_or(0, |it| it.last)
     }
 
     /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns

@@ -15,7 +15,6 @@ use crate::registry::default_sessions::{default_session_name, is_of_thrift, is_u
 use crate::registry::error::reject;
 use crate::registry::indexes::Target;
 use crate::registry::lost_state;
-use crate::registry::queries::client_limit;
 use crate::registry::records::{MAX_RESETS, SHARED_SESSION, has_ended, split_session_key};
 
 impl Step<'_> {
@@ -161,7 +160,7 @@ impl Step<'_> {
             code: RejectionCode::TooManyClientSessions,
             subject: &command.session_id,
             user,
-            limit: client_limit(&settings),
+            limit: settings.client_sessions.into(),
             taken: self.registry.client_sessions(None),
             amount: 1,
         };
@@ -218,7 +217,7 @@ impl Step<'_> {
             .settings
             .map_or(Mode::Unspecified, |s| s.mode());
         let id = &command.session_id;
-        let (now, level) = (self.now, self.registry.feature_level());
+        let now = self.now;
         if self.is_for_client(command) {
             self.make_room_for_client(command);
         }
@@ -227,7 +226,7 @@ impl Step<'_> {
         if let Some(session) = self.registry.records.sessions.get(id) {
             let epoch = session.epoch.saturating_add(1);
             self.set_session_state(id, SessionState::Starting, |session| {
-                begin(session, command, mode, now, level);
+                begin(session, command, mode, now);
                 session.client = client;
                 session.owner_node = owner;
                 session.epoch = epoch;
@@ -242,7 +241,7 @@ impl Step<'_> {
                 client,
                 ..SessionRecord::default()
             };
-            begin(&mut session, command, mode, now, level);
+            begin(&mut session, command, mode, now);
             self.registry.insert_session(session);
             self.session_changed(id);
         }
@@ -497,11 +496,11 @@ pub(super) fn refuse_ended(session: &SessionRecord) -> Rejection {
     reject(code, session.session_id.as_str())
 }
 
-fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: u64, level: u32) {
+fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: u64) {
     let error = session.error.as_ref();
     let end = error.map_or(&session.close_reason, |error| &error.message);
     let reason = format!("session `{}` had ended: {end}", session.session_id);
-    lost_state::record_new_beginning(session, &reason, now, level);
+    lost_state::record_new_beginning(session, &reason, now);
     session.keeps_state = false;
     session.untold_move_ms = 0;
     session.server_group.clone_from(&command.server_group);

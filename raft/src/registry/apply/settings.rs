@@ -1,12 +1,10 @@
 //! Changes the settings of the cluster.
 
 use libra_proto::events::{SettingsChanged, event};
-use libra_proto::registry::{DefaultSession, Mode, PutSettings, RejectionCode, Settings, applied};
-use libra_proto::types::REUSE_LEVEL;
+use libra_proto::registry::{Mode, PutSettings, RejectionCode, Settings, applied};
 
 use super::{Outcome, Step, malformed};
 use crate::registry::error::over_limit;
-use crate::registry::records::DEFAULT_SESSION_LEVEL;
 
 impl Step<'_> {
     pub(super) fn put_settings(&mut self, command: &PutSettings) -> Outcome {
@@ -29,18 +27,11 @@ impl Step<'_> {
                 present,
             ));
         }
-        let mut settings = Settings {
+        let settings = Settings {
             version: present.saturating_add(1),
-            result_replicas: wanted.result_replicas.max(1),
             ..wanted
         };
-        if self.registry.feature_level() < DEFAULT_SESSION_LEVEL {
-            // Older builds do not store this setting.
-            settings.set_default_session(DefaultSession::Unspecified);
-        }
-        if self.registry.feature_level() < REUSE_LEVEL {
-            settings.reuse_results = None;
-        }
+        self.ensure_registry_id();
         self.registry.records.settings = Some(settings);
         if let Some(chosen) = &command.chosen {
             self.registry.records.chosen_settings = Some(chosen.clone());

@@ -12,7 +12,7 @@ use super::{Outcome, Step, malformed};
 use crate::registry::error::{over_limit, reject};
 use crate::registry::indexes::Target;
 use crate::registry::lost_state;
-use crate::registry::records::{LIVY_LEVEL, Submission, forwarded_key, is_open};
+use crate::registry::records::{Submission, forwarded_key, is_open};
 
 /// Maximum lengths of the W3C trace headers, in bytes. Longer headers are invalid and are not stored.
 const MAX_TRACEPARENT_BYTES: usize = 55;
@@ -260,9 +260,7 @@ impl Step<'_> {
 
     /// Whether the new statement must wait until the earlier statements of its session have ended.
     fn waits_for_earlier(&self, command: &Submit) -> bool {
-        command.in_order
-            && self.registry.feature_level() >= LIVY_LEVEL
-            && self.registry.first_active(&command.session_id).is_some()
+        command.in_order && self.registry.first_active(&command.session_id).is_some()
     }
 
     /// Refuses the command if its session or its user has reached the limit of queued and running statements.

@@ -1,7 +1,7 @@
 //! Records what ended statements have consumed.
 
-use libra_proto::registry::{RecordUsage, Usage};
-use libra_proto::types::{JobId, RESERVES_LEVEL};
+use libra_proto::registry::RecordUsage;
+use libra_proto::types::JobId;
 
 use super::{Outcome, Step, done};
 
@@ -21,7 +21,7 @@ impl Step<'_> {
                 continue;
             }
             let id = statement.session_id.clone();
-            let mut usage = self.usage_at_present_level(entry.usage);
+            let mut usage = entry.usage;
             let mut reads = entry.reads.clone();
             if let Some(source) = self.registry.result_source(statement) {
                 let usage = usage.get_or_insert_default();
@@ -42,18 +42,5 @@ impl Step<'_> {
             changed = true;
         }
         Ok(done(changed))
-    }
-
-    /// Removes the numbers that older nodes would not store.
-    fn usage_at_present_level(&self, usage: Option<Usage>) -> Option<Usage> {
-        let mut usage = usage?;
-        if self.registry.feature_level() < RESERVES_LEVEL {
-            (
-                usage.core_wait_ms,
-                usage.preempted_tasks,
-                usage.preempted_core_ms,
-            ) = (0, 0, 0);
-        }
-        Some(usage)
     }
 }

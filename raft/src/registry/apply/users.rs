@@ -1,6 +1,6 @@
 //! Changes users and their groups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use libra_proto::events::{GroupChanged, UserChanged, event};
 use libra_proto::registry::command::Kind;
@@ -8,11 +8,10 @@ use libra_proto::registry::{
     ChangeGroup, CredentialUse, DisableUser, NoteUses, Rejection, RejectionCode, Submit,
     TokenRecord, UserRecord,
 };
-use libra_proto::types::{BatchId, Change, JobId, USERS_LEVEL};
+use libra_proto::types::{BatchId, Change, JobId};
 
 use super::{Outcome, Step, done, malformed};
 use crate::registry::error::reject;
-use crate::registry::users_upgrade::take_over_groups;
 
 impl Step<'_> {
     /// Refuses new work and new tokens of a disabled user. The request may have passed its port just before. This also
@@ -34,18 +33,12 @@ impl Step<'_> {
     }
 
     pub(super) fn change_members(&mut self, command: &ChangeGroup) -> Outcome {
-        self.check_level(USERS_LEVEL)?;
         let group = &command.group;
         if group.is_empty() || command.users.iter().any(String::is_empty) {
             return Err(malformed("group"));
         }
         let users: BTreeSet<&String> = command.users.iter().collect();
         let mut changed = BTreeSet::new();
-        for token in self.registry.records.tokens.values_mut() {
-            if users.contains(&token.user) && remove(&mut token.withheld_groups, group) {
-                changed.insert(token.user.clone());
-            }
-        }
         for user in users {
             let has_changed = if command.remove {
                 self.leave(user, group, command.forget_external.contains(user))
@@ -95,7 +88,6 @@ impl Step<'_> {
     }
 
     pub(super) fn disable_user(&mut self, command: &DisableUser) -> Outcome {
-        self.check_level(USERS_LEVEL)?;
         let (name, disabled) = (command.user.as_str(), command.disabled);
         if name.is_empty() {
             return Err(malformed("user"));
@@ -146,7 +138,6 @@ impl Step<'_> {
     }
 
     pub(super) fn note_uses(&mut self, command: &NoteUses) -> Outcome {
-        self.check_level(USERS_LEVEL)?;
         for used in &command.uses {
             self.note_use(used);
         }
@@ -177,49 +168,22 @@ impl Step<'_> {
         }
     }
 
-    /// Records groups and role of the user who sends a statement. They are needed later for this user's SQL views.
+    /// Records the groups of the user who sends a statement. They are needed later for this user's SQL views.
     pub(super) fn note_user(&mut self, command: &Submit) {
-        if self.registry.feature_level() >= USERS_LEVEL {
-            if let Some(sender) = &command.sender {
-                self.note_use(sender);
-            }
-            return;
-        }
-        let Some(access) = &command.access else {
-            return;
-        };
-        let is_own = self.command.proxy.is_empty() && command.credential != 0;
-        if !is_own || access.is_reader {
-            return;
-        }
-        let user = UserRecord {
-            user: command.user.clone(),
-            groups: access.groups.clone(),
-            is_admin: access.is_admin,
-            ..UserRecord::default()
-        };
-        if self.registry.user(&user.user) != Some(&user) {
-            self.registry.records.users.insert(user.user.clone(), user);
-            self.settings_changed();
+        if let Some(sender) = &command.sender {
+            self.note_use(sender);
         }
     }
 
     /// Follows the tokens with the role `admin`, as they are created, revoked, or have expired.
     pub(super) fn update_admins(&mut self) {
-        if self.registry.feature_level() >= USERS_LEVEL
-            && self.registry.records.mark_admins(self.now)
-        {
+        if self.registry.records.mark_admins(self.now) {
             self.settings_changed();
         }
     }
 
     /// Makes the user of a new token known, and moves the token's groups to the user.
     pub(super) fn note_user_of(&mut self, token: &mut TokenRecord) {
-        if self.registry.feature_level() < USERS_LEVEL {
-            // Older nodes do not store these fields.
-            (token.name, token.group_source) = (String::new(), 0);
-            return;
-        }
         if token.is_login {
             let (user, external) = (token.user.clone(), token.external_groups());
             return self.note_use(&CredentialUse {
@@ -236,23 +200,6 @@ impl Step<'_> {
         }
         // No `Change::Tokens`: it would end the request of a bootstrap token before its client has the new token.
         self.settings_changed();
-    }
-
-    /// Takes over the groups of the tokens, with an event for each group.
-    pub(super) fn begin_users(&mut self) {
-        take_over_groups(&mut self.registry.records, self.now);
-        let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for user in self.registry.users() {
-            for group in &user.own_groups {
-                members
-                    .entry(group.clone())
-                    .or_default()
-                    .push(user.user.clone());
-            }
-        }
-        for (group, users) in members {
-            self.emit_members(&group, users, false);
-        }
     }
 
     fn emit_members(&mut self, group: &str, users: Vec<String>, removed: bool) {

@@ -9,7 +9,7 @@ use super::bench::*;
 use super::moves::Move;
 use super::nodes_bench::*;
 use crate::registry::Registry;
-use crate::registry::records::{OLDEST_LEVEL, TEST_LEVEL};
+use crate::registry::records::FEATURE_LEVEL;
 
 pub(super) fn kind(step: &Move, registry: &Registry) -> Kind {
     match step.what {
@@ -30,7 +30,7 @@ pub(super) fn kind(step: &Move, registry: &Registry) -> Kind {
             unreachable: unreachable(step),
         }),
         54 if step.luck < 6 => remove(id(step)),
-        54 => raise(u32::from(step.pick) % (TEST_LEVEL + 2)),
+        54 => raise(u32::from(step.pick) % (FEATURE_LEVEL + 3)),
         55..=58 => move_to(
             step.session(),
             step.epoch(registry),
@@ -49,7 +49,7 @@ fn registers(step: &Move) -> Kind {
     let nobody = step.luck == 11;
     Kind::RegisterNode(RegisterNode {
         node: Some(NodeRecord {
-            feature_level: OLDEST_LEVEL + u32::from(step.luck % 3) / 2,
+            feature_level: FEATURE_LEVEL + u32::from(step.luck % 3) / 2,
             ..node(
                 if nobody { 0 } else { id(step) },
                 &format!("boot-{}", step.pick % 3),

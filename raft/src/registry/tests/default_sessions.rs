@@ -6,14 +6,11 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use super::nodes_bench::raise;
-use crate::registry::DEFAULT_SESSION_LEVEL;
 
 const RESET: &str = "LIBRA_SESSION_RESET";
 
 fn bench(value: DefaultSession) -> Bench {
     let mut bench = Bench::new(Mode::Shared, 8);
-    bench.done(raise(DEFAULT_SESSION_LEVEL));
     bench.set_default_session(value);
     bench
 }
@@ -154,14 +151,4 @@ fn a_users_default_counts_as_a_client_session_and_idles_out() {
     assert!(bench.registry.session(&sid("default@bob")).is_none());
     assert_eq!(bench.in_default("bob", "SELECT 1"), "");
     assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
-}
-
-#[test]
-fn the_setting_is_not_stored_until_all_nodes_know_it() {
-    let mut bench = Bench::new(Mode::Shared, 1);
-    bench.set_default_session(PerUser);
-    assert_eq!(
-        bench.registry.default_session(),
-        DefaultSession::Unspecified
-    );
 }

@@ -1,20 +1,14 @@
 //! The locks of tables, and the versions of folders.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{
-    Finish, FreeLocks, Lock, LockOwner, Mode, RaiseFeatureLevel, RejectionCode, StatementState,
-    SyncLocks,
-};
-use libra_proto::types::{LockAnswer, LockReport, TABLE_LOCKS_LEVEL};
+use libra_proto::registry::{Finish, FreeLocks, Lock, LockOwner, Mode, StatementState, SyncLocks};
+use libra_proto::types::{LockAnswer, LockReport};
 
 use super::bench::{Bench, error, finish};
 use crate::registry::Registry;
 
 fn bench() -> Bench {
-    let (mut bench, level) = (Bench::new(Mode::Shared, 1), TABLE_LOCKS_LEVEL);
-    assert_eq!(bench.code(sync("a", 1, [])), RejectionCode::FeatureLevel);
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
-    bench
+    Bench::new(Mode::Shared, 1)
 }
 
 fn lock(name: &str, is_exclusive: bool) -> Lock {
@@ -179,8 +173,6 @@ fn an_application_that_was_only_given_up_keeps_its_lock() {
 #[test]
 fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
     let mut bench = Bench::with_open_session(1);
-    let level = TABLE_LOCKS_LEVEL;
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     let statement = bench.run("write");
     let of_statement = |id, lock| Lock {
         id,

@@ -3,7 +3,7 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
-use crate::registry::{OLDEST_LEVEL, Registry};
+use crate::registry::{FEATURE_LEVEL, Registry};
 
 pub(super) fn node(id: u64, boot: &str) -> NodeRecord {
     NodeRecord {
@@ -12,7 +12,7 @@ pub(super) fn node(id: u64, boot: &str) -> NodeRecord {
         grpc: format!("g:{id}"),
         store_uuid: format!("store-{id}"),
         boot_id: boot.to_owned(),
-        feature_level: OLDEST_LEVEL,
+        feature_level: FEATURE_LEVEL,
         ..NodeRecord::default()
     }
 }

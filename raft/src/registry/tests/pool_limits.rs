@@ -6,26 +6,19 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
 use crate::registry::WaitReason;
-use crate::registry::records::{OLDEST_LEVEL, POOL_LIMIT_LEVEL};
 
 const OTHER: &str = "sc://other:15002";
 
 /// Session `a` on [`ENDPOINT`], and session `b` on [`OTHER`]. Each endpoint has two slots.
-fn bench_at(level: u32) -> Bench {
+fn bench() -> Bench {
     let mut bench = Bench::with_open_session(2);
-    bench.done(raise(level));
     bench.done(Kind::CreateSession(CreateSession {
         endpoint: OTHER.to_owned(),
         ..create_session("b", "spark-b")
     }));
     bench.done(open("b", 1, "spark-b"));
     bench
-}
-
-fn bench() -> Bench {
-    bench_at(POOL_LIMIT_LEVEL)
 }
 
 impl Bench {
@@ -74,15 +67,6 @@ fn max_running_1_runs_one_statement_in_the_cluster() {
     assert_eq!(bench.registry.endpoints_waiting_for_pools(), [OTHER]);
     assert_eq!(bench.in_narrow("a"), Queued, "it does not overtake");
     assert_eq!(bench.jobs(start(&[2, 3])), [2]);
-}
-
-#[test]
-fn the_limit_holds_for_each_endpoint_until_all_nodes_are_upgraded() {
-    let mut bench = bench_at(OLDEST_LEVEL);
-    assert_eq!(
-        [bench.in_narrow("a"), bench.in_narrow("b")],
-        [Running, Running]
-    );
 }
 
 #[test]

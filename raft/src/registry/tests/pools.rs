@@ -5,7 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, NodeId};
 
 use super::bench::*;
-use crate::registry::OLDEST_LEVEL;
+use crate::registry::FEATURE_LEVEL;
 
 fn put(pool: PoolRecord) -> Kind {
     Kind::PutPool(PutPool {
@@ -140,7 +140,7 @@ fn nodes_are_known_by_their_newest_word() {
                 node_id: 2,
                 boot_id: boot.to_owned(),
                 registered_at_ms: 77,
-                feature_level: OLDEST_LEVEL,
+                feature_level: FEATURE_LEVEL,
                 ..NodeRecord::default()
             }),
         })

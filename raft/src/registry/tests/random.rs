@@ -7,13 +7,11 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::{Change, JobId};
 use proptest::prelude::*;
-use proptest::sample::select;
 
 use super::bench::Bench;
 use super::moves::{Move, moves};
-use super::nodes_bench::raise;
 use crate::registry::Registry;
-use crate::registry::records::{FEATURE_LEVEL, OLDEST_LEVEL, Records};
+use crate::registry::records::Records;
 
 /// Taken slots by endpoint, and by endpoint and pool, counted from the records.
 type Taken = (BTreeMap<String, u32>, BTreeMap<(String, String), u32>);
@@ -336,9 +334,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_sequence_keeps_the_invariants(steps in moves(250), level in select(vec![OLDEST_LEVEL, FEATURE_LEVEL])) {
+    fn any_sequence_keeps_the_invariants(steps in moves(250)) {
         let mut run = Run::new();
-        run.bench.done(raise(level));
         for (n, step) in steps.iter().enumerate() {
             run.step(step, n);
         }

@@ -172,20 +172,6 @@ fn a_removed_node_stays_named_and_out_of_reach() {
 }
 
 #[test]
-fn no_replicas_in_the_settings_are_one() {
-    let mut bench = bench();
-    let none = Settings {
-        result_replicas: 0,
-        ..settings(Mode::Isolated, 2)
-    };
-    match bench.done(put_settings(none, 1)) {
-        applied::Result::Settings(settings) => assert_eq!(settings.result_replicas, 1),
-        other => panic!("no settings: {other:?}"),
-    }
-    assert_eq!(bench.registry.wanted_replicas(), 1);
-}
-
-#[test]
 fn results_on_too_few_nodes_are_found_in_turn() {
     let mut bench = Bench::new(Mode::Isolated, 9);
     bench.register(&[1, 2, 3]);

@@ -3,15 +3,12 @@
 use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::RESERVES_LEVEL;
 
 use super::bench::*;
-use super::nodes_bench::raise;
 
 /// A server whose pool `quick` has one reserved slot. `default` has a far higher weight.
-fn bench_of_one_session(slots: u32, level: u32) -> Bench {
+fn bench_of_one_session(slots: u32) -> Bench {
     let mut bench = Bench::with_open_session(slots);
-    bench.done(raise(level));
     let quick = PoolRecord {
         reserved_slots: 1,
         ..pool("quick", 0)
@@ -30,7 +27,7 @@ fn bench_of_one_session(slots: u32, level: u32) -> Bench {
 }
 
 fn bench(slots: u32) -> Bench {
-    let mut bench = bench_of_one_session(slots, RESERVES_LEVEL);
+    let mut bench = bench_of_one_session(slots);
     let endpoints = vec![EndpointRecord {
         name: ENDPOINT.to_owned(),
         ..EndpointRecord::default()
@@ -145,27 +142,6 @@ fn long_statements_take_neither_the_reserve_of_another_pool_nor_the_last_slot() 
 
 #[test]
 fn a_server_of_one_session_has_no_reserve() {
-    let mut bench = bench_of_one_session(2, RESERVES_LEVEL);
+    let mut bench = bench_of_one_session(2);
     assert_eq!(submit_all(&mut bench, ["default"; 2]), [Running; 2]);
-}
-
-#[test]
-fn nothing_is_stored_that_older_nodes_do_not_know() {
-    let mut bench = bench_of_one_session(2, RESERVES_LEVEL - 1);
-    assert_eq!(bench.registry.pool("quick"), Some(&pool("quick", 0)));
-    submit_all(&mut bench, ["default"]);
-    bench.done(ends(1, Succeeded));
-    let usage = Some(Usage {
-        core_wait_ms: 1,
-        preempted_tasks: 2,
-        preempted_core_ms: 3,
-        ..Usage::default()
-    });
-    let statements = vec![StatementUsage {
-        job: 1,
-        usage,
-        ..StatementUsage::default()
-    }];
-    bench.done(Kind::RecordUsage(RecordUsage { statements }));
-    assert_eq!(bench.statement(1).usage, Some(Usage::default()));
 }

@@ -10,7 +10,7 @@ use super::bench::*;
 use super::moves::moves;
 use super::nodes_bench::*;
 use super::random::Run;
-use crate::registry::records::{OLDEST_LEVEL, Records, TEST_LEVEL};
+use crate::registry::records::{FEATURE_LEVEL, Records};
 
 const ID: &str = "restore-1";
 
@@ -288,7 +288,7 @@ fn parts_come_in_order_and_may_come_again() {
     );
     assert_eq!(bench.code(begin("", 1)), RejectionCode::Malformed);
     assert_eq!(
-        bench.code(begin(ID, TEST_LEVEL)),
+        bench.code(begin(ID, FEATURE_LEVEL + 1)),
         RejectionCode::FeatureLevel
     );
     assert!(bench.changed(begin(ID, 1)));
@@ -407,9 +407,6 @@ proptest! {
             run.step(step, n);
         }
         let mut new = fresh(Mode::Isolated);
-        // Only backups of this level can be restored here.
-        let level = run.bench.registry.feature_level();
-        prop_assume!(level == OLDEST_LEVEL);
         let all: Vec<SnapshotRecord> = run.bench.registry.snapshot().collect();
         restore(&mut new, &all, end(0));
         new.registry.check_invariants().unwrap();

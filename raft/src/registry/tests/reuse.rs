@@ -3,18 +3,16 @@
 use libra_proto::registry::StatementState::{Cancelled, Failed, Running, Succeeded};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::{JobId, REUSE_LEVEL};
+use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
 
 /// The statements 1, 2, … run with these queries. Their operations are `op-1`, `op-2`, …
-fn bench_at(level: u32, queries: &[&str]) -> Bench {
+fn bench_with(queries: &[&str]) -> Bench {
     let mut bench = Bench::with_open_session(10);
-    bench.done(raise(level));
     let present = *bench.registry.settings().unwrap();
     let settings = Settings {
-        reuse_results: Some(true),
+        reuse_results: true,
         ..present
     };
     bench.done(put_settings(settings, present.version));
@@ -32,7 +30,7 @@ fn bench_at(level: u32, queries: &[&str]) -> Bench {
 }
 
 fn bench(queries: usize) -> Bench {
-    bench_at(REUSE_LEVEL, &vec!["query"; queries])
+    bench_with(&vec!["query"; queries])
 }
 
 fn stores(job: u64, key: &str) -> Finish {
@@ -96,7 +94,7 @@ fn a_result_is_not_copied_and_stays_as_long_as_a_statement_refers_to_it() {
 #[test]
 fn a_skipped_query_runs_unless_a_whole_result_with_its_query_and_key_is_there() {
     for flaw in ["query", "key", "cut", "lost", "unreadable", "expired"] {
-        let mut bench = bench_at(REUSE_LEVEL, &["a", if flaw == "query" { "b" } else { "a" }]);
+        let mut bench = bench_with(&["a", if flaw == "query" { "b" } else { "a" }]);
         let mut finish = stores(1, if flaw == "key" { "other" } else { "key" });
         let result = finish.result.as_mut().unwrap();
         result.truncated = flaw == "cut";
@@ -174,15 +172,4 @@ fn a_cancelled_query_does_not_follow() {
     bench.done(cancel(2));
     skip(&mut bench, 2, "key", 1);
     assert_eq!(bench.state(2), Cancelled);
-}
-
-#[test]
-fn nothing_is_recorded_while_older_nodes_are_there() {
-    let mut bench = bench_at(REUSE_LEVEL - 1, &["query"]);
-    assert_eq!(
-        bench.code(Kind::ReportReuse(skipped(&bench, 1, "key", 1))),
-        RejectionCode::FeatureLevel
-    );
-    bench.done(Kind::Finish(stores(1, "key")));
-    assert_eq!(bench.statement(1).reuse, None);
 }

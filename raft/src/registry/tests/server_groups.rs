@@ -34,10 +34,7 @@ fn put_pool(name: &str, max_running: u32, group: &str) -> Kind {
 
 /// Two nodes, and the group `bi` of the pool `reports`: at most two servers with two slots each.
 fn bench_in(mode: Mode) -> Bench {
-    upgraded(Bench::new(mode, 8))
-}
-
-fn upgraded(mut bench: Bench) -> Bench {
+    let mut bench = Bench::new(mode, 8);
     for node_id in [1, 2] {
         let node = NodeRecord {
             node_id,
@@ -47,13 +44,6 @@ fn upgraded(mut bench: Bench) -> Bench {
         };
         bench.done(Kind::RegisterNode(RegisterNode { node: Some(node) }));
     }
-    assert_eq!(
-        bench.code(put_group("bi", 2, false)),
-        RejectionCode::FeatureLevel
-    );
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel {
-        level: FEATURE_LEVEL,
-    }));
     bench.done(put_group("bi", 2, false));
     bench.done(put_pool("reports", 0, "bi"));
     bench
@@ -595,21 +585,6 @@ fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
         create_if_missing,
         ..submit_to("a", "reports", "insert")
     }));
-    assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET");
-}
-
-#[test]
-fn state_from_before_the_upgrade_is_not_lost_in_silence_when_a_pool_changes_its_group() {
-    let mut bench = Bench::new(Mode::Shared, 8);
-    bench.open("default", "spark");
-    bench.done(Kind::Submit(Submit {
-        changes_session: true,
-        ..submit_to("default", "narrow", "use")
-    }));
-    let mut bench = upgraded(bench);
-    bench.done(put_pool("narrow", 0, "bi"));
-    bench.done(Kind::CreateSession(in_bi("default.bi", PARKED)));
-    bench.done(Kind::Submit(submit_to("default.bi", "narrow", "insert")));
     assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET");
 }
 

@@ -4,7 +4,7 @@ use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use crate::registry::{FEATURE_LEVEL, OLDEST_LEVEL, Registry, RestoreError};
+use crate::registry::{FEATURE_LEVEL, Registry, RestoreError};
 
 fn busy() -> Bench {
     let mut bench = Bench::with_open_session(2);
@@ -39,7 +39,7 @@ fn a_restored_registry_is_the_same() {
     assert_eq!(restored.records, bench.registry.records);
     assert_eq!(restored.index, bench.registry.index);
     assert_eq!(restored.state_hash(), bench.registry.state_hash());
-    assert_eq!(restored.feature_level(), OLDEST_LEVEL);
+    assert_eq!(restored.feature_level(), FEATURE_LEVEL);
     assert_eq!(
         Registry::restore(Registry::default().snapshot())
             .unwrap()
@@ -74,20 +74,6 @@ fn broken_snapshots_are_refused() {
     let mut strange = whole.clone();
     strange.insert(1, SnapshotRecord { entity: None });
     assert_eq!(restore(strange), RestoreError::UnknownKind { position: 1 });
-
-    let of_level = |feature_level| {
-        let header = SnapshotHeader {
-            feature_level,
-            ..SnapshotHeader::default()
-        };
-        restore(vec![SnapshotRecord {
-            entity: Some(Entity::Header(header)),
-        }])
-    };
-    let newer = of_level(FEATURE_LEVEL + 1);
-    assert!(matches!(newer, RestoreError::TooNew { .. }));
-    let found = OLDEST_LEVEL - 1;
-    assert_eq!(of_level(found), RestoreError::TooOld { found });
 
     for position in 1..whole.len() {
         let mut twice = whole.clone();
@@ -157,4 +143,24 @@ fn contradictions_in_snapshots_are_refused() {
         }
     });
     assert!(matches!(no_form, RestoreError::SessionId { .. }));
+}
+
+#[test]
+fn chosen_settings_outlast_other_changes_and_a_snapshot() {
+    let setting = ChosenSetting {
+        value: "2MiB".to_owned(),
+        from_file: true,
+    };
+    let chosen = ChosenSettings {
+        values: [("limits.code-bytes".to_owned(), setting)].into(),
+    };
+    let mut bench = Bench::new(Mode::Isolated, 3);
+    bench.done(command::Kind::PutSettings(PutSettings {
+        settings: Some(settings(Mode::Isolated, 4)),
+        expected_version: 1,
+        chosen: Some(chosen.clone()),
+    }));
+    bench.done(put_settings(settings(Mode::Isolated, 5), 2));
+    let restored = Registry::restore(records(&bench)).unwrap();
+    assert_eq!(restored.chosen_settings(), Some(&chosen));
 }

@@ -1,8 +1,7 @@
-//! Users and groups, and how an upgrade takes the groups from the tokens.
+//! Users and groups.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::USERS_LEVEL;
 
 use super::bench::*;
 use super::events::event_texts;
@@ -46,24 +45,13 @@ fn disable(user: &str, disabled: bool) -> Kind {
     })
 }
 
-fn upgraded(mut bench: Bench) -> Bench {
-    bench.done(Kind::RaiseFeatureLevel(RaiseFeatureLevel {
-        level: USERS_LEVEL,
-    }));
-    bench
-}
-
-fn with_old_tokens() -> Bench {
+fn with_tokens() -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(put(token("laptop", "hr staff")));
     bench.done(put(token("dashboard", "staff")));
     bench.done(put(TokenRecord {
         is_login: true,
         ..token("browser", "of-provider")
-    }));
-    bench.done(put(TokenRecord {
-        expires_at_ms: 1,
-        ..token("expired", "board")
     }));
     bench
 }
@@ -78,64 +66,32 @@ fn groups_of_tokens(bench: &Bench) -> [String; 2] {
 }
 
 #[test]
-fn an_upgrade_gives_no_token_more_or_less_than_it_had() {
-    let mut bench = with_old_tokens();
-    assert_eq!(
-        bench.code(change("hr", "bob", false)),
-        RejectionCode::FeatureLevel
-    );
-    assert_eq!(
-        bench.registry.token("laptop").unwrap().name,
-        "",
-        "as on old nodes"
-    );
-    let mut bench = upgraded(bench);
-    assert_eq!(event_texts(&bench)[1..], ["hr + alice", "staff + alice"]);
-    assert_eq!(groups_of_tokens(&bench), ["hr staff", "staff"]);
-    bench.done(put(token("next-laptop", "hr")));
+fn all_tokens_have_the_groups_of_their_user() {
+    let mut bench = with_tokens();
+    assert_eq!(groups_of_tokens(&bench), ["hr staff"; 2]);
     assert!(bench.changed(change("staff", "alice", true)));
-    assert_eq!(groups_of_tokens(&bench), ["hr", ""]);
-    assert!(bench.changed(change("hr", "alice", false)));
-    assert_eq!(groups_of_tokens(&bench), ["hr", "hr"]);
-    assert!(!bench.changed(change("hr", "alice", false)));
+    assert_eq!(groups_of_tokens(&bench), ["hr"; 2]);
+    assert!(bench.changed(change("board", "alice", false)));
+    assert_eq!(event_texts(&bench), ["board + alice"]);
+    assert!(!bench.changed(change("board", "alice", false)));
 }
 
 #[test]
-fn the_groups_of_a_last_statement_stay_only_if_no_token_had_them() {
-    for (last, expected) in [("board", "hr staff"), ("of-ldap", "hr of-ldap staff")] {
-        let mut bench = with_old_tokens();
-        bench.open("a", "spark-a");
-        let access = Some(Box::new(StatementAccess {
-            groups: words(last),
-            ..StatementAccess::default()
-        }));
-        bench.done(Kind::Submit(Submit {
-            access,
-            credential: 7,
-            ..submit_to("a", "default", "op")
-        }));
-        assert_eq!(upgraded(bench).registry.groups_of("alice"), words(expected));
-    }
-}
-
-#[test]
-fn old_and_new_backups_bring_their_groups() {
-    let mut newer = upgraded(with_old_tokens());
-    newer.done(disable("alice", true));
-    for (source, is_disabled) in [(with_old_tokens(), false), (newer, true)] {
-        let mut bench = upgraded(Bench::new(Mode::Isolated, 1));
-        bench.done(change("operators", "root", false));
-        let records: Vec<_> = source.registry.snapshot().collect();
-        restore(&mut bench, &records, end(0));
-        assert_eq!(groups_of_tokens(&bench), ["hr staff", "staff"]);
-        assert_eq!(bench.registry.is_disabled("alice"), is_disabled);
-        assert_eq!(bench.registry.groups_of("root"), ["operators"]);
-    }
+fn a_restore_merges_users_and_groups() {
+    let mut source = with_tokens();
+    source.done(disable("alice", true));
+    let mut bench = Bench::new(Mode::Isolated, 1);
+    bench.done(change("operators", "root", false));
+    let records: Vec<_> = source.registry.snapshot().collect();
+    restore(&mut bench, &records, end(0));
+    assert_eq!(groups_of_tokens(&bench), ["hr staff"; 2]);
+    assert!(bench.registry.is_disabled("alice"));
+    assert_eq!(bench.registry.groups_of("root"), ["operators"]);
 }
 
 #[test]
 fn a_disabled_user_loses_all_work_and_gets_no_new() {
-    let mut bench = upgraded(Bench::with_open_session(1));
+    let mut bench = Bench::with_open_session(1);
     let (running, queued) = (bench.run("op-1").job, bench.run("op-2").job);
     assert!(bench.changed(disable("alice", true)));
     assert_ne!(bench.statement(running).cancel_requested_at_ms, 0);
@@ -160,7 +116,7 @@ fn a_disabled_user_loses_all_work_and_gets_no_new() {
 
 #[test]
 fn views_have_the_role_of_an_administrator_while_such_a_token_is_valid() {
-    let mut bench = upgraded(with_old_tokens());
+    let mut bench = with_tokens();
     let is_admin = |bench: &Bench| bench.registry.user("alice").unwrap().is_admin;
     let revoke = Kind::RevokeToken(RevokeToken {
         id: "a".to_owned(),
@@ -184,7 +140,7 @@ fn views_have_the_role_of_an_administrator_while_such_a_token_is_valid() {
 
 #[test]
 fn an_open_browser_does_not_bring_old_groups_back() {
-    let mut bench = upgraded(with_old_tokens());
+    let mut bench = with_tokens();
     let uses = [("", "new"), ("browser", "old")].map(|(id, group)| CredentialUse {
         user: "alice".to_owned(),
         token_id: id.to_owned(),

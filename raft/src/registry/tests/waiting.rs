@@ -7,10 +7,9 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::nodes_bench::raise;
 use super::pauses::pause;
 use crate::registry::WaitReason::{EarlierStatement, PoolLimit, PoolPaused, SessionStarting, Slot};
-use crate::registry::{LIVY_LEVEL, WaitReason, Waiting};
+use crate::registry::{WaitReason, Waiting};
 
 fn waiting(bench: &Bench, job: u64) -> Option<(WaitReason, u64)> {
     let statement = bench.registry.statement(JobId(job))?;
@@ -68,12 +67,6 @@ fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
 fn statements_in_order_wait_for_earlier_ones_and_hold_up_nobody_else() {
     let mut bench = Bench::with_open_session(4);
     bench.open("b", "spark-b");
-    // Older nodes would start both.
-    for job in [(); 2].map(|()| submit_in_order(&mut bench, "default")) {
-        assert_eq!(bench.state(job), StatementState::Running);
-        bench.done(ends(job, StatementState::Succeeded));
-    }
-    bench.done(raise(LIVY_LEVEL));
     let pools = ["default", "narrow", "default", "default"];
     let [first, second, third, fourth] = pools.map(|pool| submit_in_order(&mut bench, pool));
     let behind = |job, ahead| Some((EarlierStatement(JobId(job)), ahead));

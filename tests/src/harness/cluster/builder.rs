@@ -209,7 +209,7 @@ impl Cluster {
         let mut libra = Libra::on(&builder.spark)
             .process_options(options)
             .name(&format!("node {id}"))
-            .guarded(true)
+            .watchdog(true)
             .binary(builder.binary.clone())
             .grpc(ports.listen)
             .set("libra.node.id", id)

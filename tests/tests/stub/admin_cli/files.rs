@@ -164,7 +164,6 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
     let bytes = std::fs::read(folder.join("whole"))?;
     ensure!(!String::from_utf8_lossy(&bytes).contains(secret));
 
-    // A backup of an earlier version has no tokens either.
     for arguments in [format!("{bare}"), format!("{whole} --without-tokens")] {
         let new = start_guarded(stub.connection_string(), NEW).await?;
         let line = format!("restore {arguments} --yes");

@@ -91,7 +91,7 @@ async fn the_next_owner_does_not_take_a_poison_for_the_statement() -> Result<()>
         .map(|run| run.code)
         .collect();
     ensure!(
-        codes.len() == 1 && codes[0].contains("libra-seal-"),
+        codes.len() == 1 && codes[0].contains("libra-poison-"),
         "{codes:?}"
     );
     Ok(())

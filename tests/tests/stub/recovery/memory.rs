@@ -165,7 +165,7 @@ async fn the_poison_of_an_id_never_passes_for_its_statement() -> Result<()> {
     libra.api.cancel("default", &statement.job).await?;
     stub.net().set_mode(Mode::Open);
     until_dead(&mut libra).await?;
-    let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-seal"));
+    let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-poison"));
     assert_eq!(poisoned(), 1, "the id is not poisoned");
 
     libra.set_env(FAILPOINTS, None);
@@ -196,7 +196,7 @@ async fn a_poison_whose_answer_was_lost_never_passes_for_its_statement() -> Resu
             });
         }
         stub.net().set_mode(Mode::Open);
-        let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-seal"));
+        let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-poison"));
         if dies {
             until("the poison to be in Spark", TIME_LIMIT, || async {
                 Ok(poisoned() == 1)

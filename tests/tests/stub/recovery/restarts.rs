@@ -17,7 +17,7 @@ fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
         let entry = entry?;
         // The process may have ended meanwhile.
         let command = fs::read_to_string(entry.path().join("cmdline")).unwrap_or_default();
-        let is_one = command.contains("--guarded") && command.contains(&data_dir);
+        let is_one = command.contains("--has-watchdog") && command.contains(&data_dir);
         let pid = entry
             .file_name()
             .to_str()
@@ -32,7 +32,7 @@ async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_
 {
     let stub = StubSpark::start(Settings::default()).await?;
     let mut libra = Libra::on(&stub.connection_string())
-        .guarded(true)
+        .watchdog(true)
         .start()
         .await?;
     for round in 0..4 {
@@ -40,7 +40,7 @@ async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_
             // The coordinator dies first, so its watchdog is about to restart it.
             libra.signal(Signal::KILL)?;
         }
-        let left = libra.kill_guard()?;
+        let left = libra.kill_watchdog()?;
         libra.spawn()?;
         until("only the new coordinator to run", TIME_LIMIT, || async {
             Ok(coordinator_pids(&libra)? == [libra.coordinator()?])
@@ -58,7 +58,7 @@ async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_
 async fn a_background_task_that_panics_ends_the_process() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let mut libra = Libra::on(&stub.connection_string())
-        .guarded(false)
+        .watchdog(false)
         .prepare()?;
     for task in [
         "batches",
@@ -83,7 +83,7 @@ async fn a_background_task_that_panics_ends_the_process() -> Result<()> {
 async fn libra_serve_starts_the_coordinator_again_after_a_panic_of_a_background_task() -> Result<()>
 {
     let stub = StubSpark::start(Settings::default()).await?;
-    let libra = Libra::on(&stub.connection_string()).guarded(true);
+    let libra = Libra::on(&stub.connection_string()).watchdog(true);
     let mut libra = libra.env(FAILPOINTS, "session-moves=panic").prepare()?;
     libra.spawn()?;
     until("a second start", TIME_LIMIT, || async {

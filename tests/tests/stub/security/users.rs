@@ -322,10 +322,8 @@ async fn work(apis: &[Api], tokens: &[(String, bool)], answers: &AtomicU64) -> R
     Ok(())
 }
 
-/// With `LIBRA_TEST_BIN_BEFORE` this is an upgrade from a build whose tokens have groups.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_keep_their_groups_in_a_rolling_restart() -> Result<()> {
-    let is_upgrade = std::env::var_os("LIBRA_TEST_BIN_BEFORE").is_some();
     let stub = stub().await?;
     let mut cluster = with_tokens(three_nodes(&stub))
         .set("libra.security.pools.high-priority.groups", "hr")
@@ -334,7 +332,7 @@ async fn tokens_keep_their_groups_in_a_rolling_restart() -> Result<()> {
     let mut tokens = Vec::new();
     for (user, is_member) in [
         ("ann --group hr --group staff", true),
-        ("ann --group staff", !is_upgrade),
+        ("ann --group staff", true),
         ("ben --group hr", true),
         ("cy", false),
     ] {
@@ -360,18 +358,7 @@ async fn tokens_keep_their_groups_in_a_rolling_restart() -> Result<()> {
         "hr ann, ben, late-1, late-2, late-3",
     )
     .await?;
-    assert_eq!(
-        admin(&cluster, "doctor").await?.contains("still lack it"),
-        is_upgrade
-    );
-    assert_eq!(
-        admin(&cluster, "tokens list")
-            .await?
-            .contains("staff, not hr"),
-        is_upgrade
-    );
     prints(&cluster, "groups remove staff ann", "exit=0").await?;
-    prints(&cluster, "groups add hr ann", "exit=0").await?;
     for (token, _) in &tokens[..2] {
         assert_eq!(
             json(get(&apis[2], "/api/v1/me", token)).await?["groups"],

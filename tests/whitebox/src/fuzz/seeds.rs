@@ -150,6 +150,12 @@ fn log() -> Vec<Command> {
         max_queued: 10,
         max_sessions: 3,
         queued_bytes: 1 << 20,
+        client_sessions: 1_000,
+        streaming_queries: 20,
+        key_retention_ms: 86_400_000,
+        user_share: 1_000,
+        running_batches: 4,
+        uploaded_bytes: 10 << 30,
         ..Settings::default()
     };
     let pool = PoolRecord {

@@ -21,6 +21,12 @@ pub fn settings(slots: u32, order: SchedulingMode, version: u64) -> Kind {
             retention_ms: 1 << 40,
             retention_statements: 100_000,
             result_replicas: 1,
+            client_sessions: 1_000,
+            streaming_queries: 20,
+            key_retention_ms: 86_400_000,
+            user_share: 1_000,
+            running_batches: 4,
+            uploaded_bytes: 10 << 30,
             ..Settings::default()
         }),
         expected_version: version,

@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_doctor::{Clock, Facts, NodeFacts, Reply};
 use libra_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DiagnoseResponse,
-    ListLocksRequest, ListPromisesRequest, ListServerGroupsRequest, Node, Promise,
+    ClusterStatusRequest, DiagnoseRequest, DiagnoseResponse, ListLocksRequest, ListPromisesRequest,
+    ListServerGroupsRequest, Node, Promise,
 };
 use tokio::time::timeout;
 use tonic::Request;
@@ -44,7 +44,7 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
     let direct_responses: BTreeMap<u64, _> = direct_responses
         .map(|response| (response.0.node_id, response))
         .collect();
-    let nodes = nodes(&cluster);
+    let nodes = cluster.nodes.clone();
     let relay = &*client;
     let reply = nodes.into_iter().map(|entry| {
         let direct_response = direct_responses.get(&entry.node_id).cloned();
@@ -70,7 +70,7 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
         }],
     };
     let mut server_groups = Vec::new();
-    // These calls fail on an older node, and without a quorum. Other checks name both.
+    // These calls fail without a quorum, which another check reports.
     if cluster.leader != 0 {
         let request = ListLocksRequest {};
         locks = call!(client, ACTION, list_locks(request))
@@ -88,21 +88,6 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
         locks,
         server_groups,
     })
-}
-
-/// The nodes in the cluster's status. Older coordinators list only the members of the Raft group.
-fn nodes(cluster: &ClusterStatusResponse) -> Vec<Node> {
-    if !cluster.nodes.is_empty() {
-        return cluster.nodes.clone();
-    }
-    let members = cluster.members.iter().map(|member| Node {
-        node_id: member.node_id,
-        grpc: member.address.clone(),
-        voter: member.voter,
-        lag: member.lag,
-        ..Node::default()
-    });
-    members.collect()
 }
 
 fn direct((diagnosis, clock): (DiagnoseResponse, Clock)) -> Reply {

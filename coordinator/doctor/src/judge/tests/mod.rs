@@ -276,21 +276,13 @@ fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
 }
 
 #[test]
-fn a_shared_default_is_named_once_after_an_upgrade_and_is_a_problem_with_rights() {
-    let upgraded: Expected = &[(
-        Check::Settings,
-        Severity::Note,
-        None,
-        "as before the upgrade",
-    )];
+fn a_shared_default_is_a_problem_with_rights() {
     let problem: Expected = &[(Check::Settings, Severity::Problem, None, "rights are on")];
-    for (mode, default, rights, is_chosen, expected) in [
-        ("SHARED", "shared", "off", false, upgraded),
-        ("SHARED", "shared", "on", false, problem),
-        ("SHARED", "shared", "on", true, problem),
-        ("SHARED", "shared", "off", true, &[]),
-        ("SHARED", "per-user", "on", true, &[]),
-        ("ISOLATED", "shared", "on", true, &[]),
+    for (mode, default, rights, expected) in [
+        ("SHARED", "shared", "on", problem),
+        ("SHARED", "shared", "off", &[]),
+        ("SHARED", "per-user", "on", &[]),
+        ("ISOLATED", "shared", "on", &[]),
     ] {
         let mut facts = healthy(3);
         for node in &mut facts.nodes {
@@ -309,8 +301,6 @@ fn a_shared_default_is_named_once_after_an_upgrade_and_is_a_problem_with_rights(
                     ..SettingDiagnosis::default()
                 })
                 .into();
-            let unchosen = (!is_chosen).then(|| "libra.session.default".to_owned());
-            diagnosis.unchosen_settings.extend(unchosen);
         }
         assert_found(&format!("{mode} {default} {rights}"), &facts, expected);
     }

@@ -98,9 +98,6 @@ fn row(token: &Token, may_revoke: bool) -> Markup {
             td.names data-label="Name" { (token.name) " " code.muted { (token.id) } }
             td.names data-label="Groups" {
                 (links(&token.groups, |name| html! { (name) }))
-                @if !token.withheld_groups.is_empty() {
-                    div.muted { "not " (token.withheld_groups.join(", ")) ", as before the upgrade" }
-                }
             }
             td data-label="Role" { (token.role) }
             td data-label="Last used" { (last_use(token.last_used_at_ms)) }

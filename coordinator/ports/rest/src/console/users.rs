@@ -84,7 +84,7 @@ pub(super) fn links(names: &[String], link: fn(&str) -> Markup) -> Markup {
     } }
 }
 
-/// Uses before an upgrade are not known, so this does not say "never".
+/// A use is recorded with a delay, so this does not say "never".
 pub(super) fn last_use(at_ms: u64) -> Markup {
     html! { @if at_ms == 0 { span.muted { "not seen" } } @else { (time(at_ms)) } }
 }

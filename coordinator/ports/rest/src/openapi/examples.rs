@@ -59,13 +59,10 @@ fn refusal(path: &str, method: &str, status: &str) -> Option<Value> {
         "404" if path.contains("/users/") => refused(ErrorCode::UserNotFound),
         "404" if path.ends_with("{group}") => refused(ErrorCode::GroupNotFound),
         "404" => refused(ErrorCode::NotFound),
-        "409" if path.contains("/server-groups/") => refused(match method {
-            "DELETE" => ErrorCode::ServerGroupInUse,
-            _ => ErrorCode::FeatureLevel,
-        }),
+        "409" if path.contains("/server-groups/") => refused(ErrorCode::ServerGroupInUse),
         "409" if path.contains("/users") || path.contains("/groups") => refused(match method {
             "DELETE" => ErrorCode::ExternalGroup,
-            _ => ErrorCode::FeatureLevel,
+            _ => ErrorCode::OwnAccount,
         }),
         "409" if path.ends_with("/result") => refused(ErrorCode::StatementNotFinished),
         "409" if path.contains("/pools/") => refused(ErrorCode::PoolInUse),

@@ -7,7 +7,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::message::respond;
-use super::{Head, OLD_NODE, mark_if_stale};
+use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{NoBody, TextPath};
 use crate::problem::Problem;
@@ -26,7 +26,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ),
     responses(
         (status = 200, description = "The groups", body = ListGroupsResponse),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
@@ -44,7 +43,6 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     responses(
         (status = 200, description = "The group", body = Group),
         (status = 404, description = "No such group"),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn get(
     State(api): State<Api>,
@@ -64,7 +62,6 @@ pub(crate) async fn get(
     ),
     responses(
         (status = 200, description = "The user is a member", body = ChangeGroupResponse),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn add(
     State(api): State<Api>,
@@ -88,7 +85,7 @@ pub(crate) async fn add(
     ),
     responses(
         (status = 200, description = "The user is no member", body = ChangeGroupResponse),
-        (status = 409, description = "The group comes from elsewhere, the caller would be no admin, or a node is too old"),
+        (status = 409, description = "The group comes from elsewhere, or the caller would be no admin"),
     ))]
 pub(crate) async fn remove(
     State(api): State<Api>,

@@ -42,9 +42,6 @@ use super::problem::Problem;
 /// Describes the parameter `stale` in the OpenAPI document.
 const STALE: &str = "Answer from this node's own data, which may be out of date";
 
-/// Describes the status 409 of what needs a new feature level.
-const OLD_NODE: &str = "A node still runs an older version of Libra";
-
 /// Maximum duration of a long poll, from the arrival of the request. Common proxies time out after 50 or 60 s, and then
 /// the client gets an error without a job id. Access to the registry can take some seconds more.
 const MAX_LONG_POLL_WAIT: Duration = Duration::from_secs(43);

@@ -10,7 +10,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::message::respond;
-use super::{Head, OLD_NODE, mark_if_stale};
+use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, ServerGroupPath};
 use crate::problem::Problem;
@@ -63,7 +63,6 @@ pub(crate) async fn get(
         (status = 200, description = "The server group as it is now", body = ServerGroup),
         (status = 201, description = "Created", body = ServerGroup,
             headers(("Location" = String, description = "Its URL"))),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn put(
     State(api): State<Api>,
@@ -97,7 +96,6 @@ pub(crate) async fn put(
     responses(
         (status = 200, description = "The servers will be replaced, if there are any", body = ReplaceServersResponse),
         (status = 404, description = "No such server group"),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn replace(
     State(api): State<Api>,
@@ -122,7 +120,7 @@ pub(crate) async fn replace(
     responses(
         (status = 204, description = "Deleted"),
         (status = 404, description = "No such server group"),
-        (status = 409, description = "A pool names the group, it has statements, or a node is too old"),
+        (status = 409, description = "A pool names the group, or it has statements"),
     ))]
 pub(crate) async fn delete(
     State(api): State<Api>,

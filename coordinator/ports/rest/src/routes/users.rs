@@ -8,7 +8,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::message::respond;
-use super::{Head, OLD_NODE, mark_if_stale};
+use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, UserPath};
 use crate::problem::Problem;
@@ -29,7 +29,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ),
     responses(
         (status = 200, description = "The users", body = ListUsersResponse),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
@@ -47,7 +46,6 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     responses(
         (status = 200, description = "The user", body = User),
         (status = 404, description = "No such user"),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn get(
     State(api): State<Api>,
@@ -68,7 +66,7 @@ pub(crate) async fn get(
     responses(
         (status = 200, description = "The user is disabled", body = ChangeUserResponse),
         (status = 404, description = "No such user"),
-        (status = 409, description = "The user is the caller, or a node is too old"),
+        (status = 409, description = "The user is the caller"),
     ))]
 pub(crate) async fn disable(
     State(api): State<Api>,
@@ -94,7 +92,6 @@ pub(crate) async fn disable(
     responses(
         (status = 200, description = "The user is enabled", body = ChangeUserResponse),
         (status = 404, description = "No such user"),
-        (status = 409, description = OLD_NODE),
     ))]
 pub(crate) async fn enable(
     State(api): State<Api>,

@@ -1,11 +1,8 @@
 //! Random events, compared with an independent model of the slots after every step.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{
-    OpenSession, PoolRecord, RaiseFeatureLevel, ResetSession, SchedulingMode,
-};
+use libra_proto::registry::{OpenSession, PoolRecord, ResetSession, SchedulingMode};
 use libra_proto::types::SessionId;
-use libra_raft::registry::FEATURE_LEVEL;
 use libra_whitebox::sandbox::{
     MemoryRegistry, cancel, cleanup_done, finish, open_session, pool, put_pool, settings, submit,
 };
@@ -32,8 +29,6 @@ async fn random_events() {
 async fn run(seed: u64, events: u32) {
     let mut dice = Dice(seed);
     let registry = MemoryRegistry::new();
-    let level = FEATURE_LEVEL;
-    registry.apply(Kind::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     registry.apply(settings(6, SchedulingMode::Fair, 0));
     for name in POOLS {
         registry.apply(put_pool(some_pool(name, &mut dice)));
