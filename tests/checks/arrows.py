@@ -64,7 +64,7 @@ PURE = [
     "actors/src/restart.rs",
     "actors/src/scheduler/arbiter/round.rs",
     "actors/src/session/begun.rs",
-    "actors/src/spark/seal.rs",
+    "actors/src/spark/poison.rs",
     "actors/src/statement/machine/*.rs",
     "actors/src/supervisor/roster.rs",
     "coordinator/servers/src/decide.rs",

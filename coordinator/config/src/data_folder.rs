@@ -53,7 +53,6 @@ pub fn restrict_access(folder: &Path) {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     #[test]

@@ -12,7 +12,7 @@ use super::state::Registry;
 const PROVEN_END_WITHIN_MS: u64 = 50_000;
 
 impl Registry {
-    /// Tells this registry from those of other clusters. `None` until the first settings are committed.
+    /// Tells this registry from those of other clusters. `None` until the first node has registered.
     pub fn registry_id(&self) -> Option<&str> {
         Some(&self.records.folder_versions.as_ref()?.registry_id)
     }

@@ -75,7 +75,7 @@ pub(super) struct Records {
     pub(super) cleanups: BTreeMap<JobId, CleanupRecord>,
     /// The Spark processes that have asked for locks of tables, by their ids.
     pub(super) lock_owners: BTreeMap<String, LockOwner>,
-    /// `None` until the first settings are committed.
+    /// `None` until the first node has registered.
     pub(super) folder_versions: Option<FolderVersions>,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,

@@ -21,16 +21,9 @@ impl Step<'_> {
         if command.endpoints.is_empty() || self.registry.fixed_servers().next().is_some() {
             return Ok(done(false));
         }
-        let in_use = self.registry.live_sessions();
-        let in_use = in_use.map(|session| EndpointRecord {
-            name: session.endpoint.clone(),
-            from_file: true,
-            ..EndpointRecord::default()
-        });
-        let in_use: Vec<_> = in_use.collect();
-        for endpoint in command.endpoints.iter().cloned().chain(in_use) {
+        for endpoint in &command.endpoints {
             if self.registry.server(&endpoint.name).is_none() {
-                self.set_endpoint(endpoint.into());
+                self.set_endpoint(endpoint.clone().into());
             }
         }
         Ok(done(true))

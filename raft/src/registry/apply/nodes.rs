@@ -42,6 +42,7 @@ impl Step<'_> {
         }
         let node_id = node.node_id;
         self.put_node(node);
+        self.ensure_registry_id();
         if has_new_boot {
             self.disconnect_clients(node_id);
             self.start_new_epochs(node_id);

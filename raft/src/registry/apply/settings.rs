@@ -31,7 +31,6 @@ impl Step<'_> {
             version: present.saturating_add(1),
             ..wanted
         };
-        self.ensure_registry_id();
         self.registry.records.settings = Some(settings);
         if let Some(chosen) = &command.chosen {
             self.registry.records.chosen_settings = Some(chosen.clone());

@@ -47,14 +47,13 @@ fn at(endpoint: &str, create: Kind) -> Kind {
 }
 
 #[test]
-fn they_are_seeded_once_with_those_in_use() {
+fn endpoints_are_seeded_only_once() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.open("a", "spark-a");
     bench.done(seed(&[endpoint(OTHER, 0)]));
     let names: Vec<_> = bench.registry.servers().map(|it| &it.id).collect();
-    assert_eq!(names, [OTHER, ENDPOINT]);
+    assert_eq!(names, [OTHER]);
     bench.done(seed(&[endpoint("sc://third:1", 0)]));
-    assert_eq!(bench.registry.servers().count(), 2);
+    assert_eq!(bench.registry.servers().count(), 1);
 }
 
 #[test]

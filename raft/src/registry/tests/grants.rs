@@ -55,35 +55,30 @@ fn rights_are_granted_revoked_and_reported_once() {
 }
 
 #[test]
-fn groups_are_those_of_the_last_statement() {
-    let mut bench = Bench::with_open_session(1);
-    let mut operation = 0;
-    let mut submit = |groups: &[&str], is_reader, credential| {
-        operation += 1;
-        let access = StatementAccess {
-            groups: groups.iter().map(|group| (*group).to_owned()).collect(),
-            is_reader,
-            ..StatementAccess::default()
-        };
+fn a_statement_records_the_external_groups_of_its_sender() {
+    let mut bench = Bench::with_open_session(10);
+    let mut submit = |group: Option<&str>| {
+        let sender = group.map(|group| CredentialUse {
+            user: "alice".to_owned(),
+            token_id: String::new(),
+            external: Some(ExternalGroups::new(GroupSource::Ldap, &[group.to_owned()])),
+        });
         let before = bench.registry.settings_changed_at();
+        let operation = format!("op-{}", bench.registry.applied_index());
         let submitted = bench.submitted(Kind::Submit(Submit {
-            access: Some(Box::new(access)),
-            credential,
-            user: "ann".to_owned(),
-            ..submit_to("a", "default", &format!("op-{operation}"))
+            access: Some(Box::default()),
+            sender: sender.map(Box::new),
+            ..submit_to("a", "default", &operation)
         }));
-        let statement = submitted.statement.unwrap();
-        assert!(statement.access.is_some(), "its owner needs it");
-        let user = bench.registry.user("ann");
-        let has_changed = bench.registry.settings_changed_at() != before;
-        (user.map(|user| user.groups.join(" ")), has_changed)
+        assert!(
+            submitted.statement.unwrap().access.is_some(),
+            "its owner needs it"
+        );
+        let must_tell_spark = bench.registry.settings_changed_at() != before;
+        (bench.registry.groups_of("alice").join(" "), must_tell_spark)
     };
-    assert_eq!(submit(&["a"], false, 0), (None, false), "nobody is known");
-    assert_eq!(submit(&["a"], false, 7), (Some("a".to_owned()), true));
-    assert_eq!(submit(&["a"], false, 7), (Some("a".to_owned()), false));
-    assert_eq!(submit(&["b"], true, 7), (Some("a".to_owned()), false));
-    assert_eq!(
-        submit(&["b", "c"], false, 7),
-        (Some("b c".to_owned()), true)
-    );
+    assert_eq!(submit(None), (String::new(), false));
+    assert_eq!(submit(Some("a")), ("a".to_owned(), true));
+    assert_eq!(submit(Some("a")), ("a".to_owned(), false));
+    assert_eq!(submit(Some("b")), ("b".to_owned(), true));
 }

@@ -8,7 +8,9 @@ use super::bench::{Bench, error, finish};
 use crate::registry::Registry;
 
 fn bench() -> Bench {
-    Bench::new(Mode::Shared, 1)
+    let mut bench = Bench::new(Mode::Shared, 1);
+    bench.register(&[1]);
+    bench
 }
 
 fn lock(name: &str, is_exclusive: bool) -> Lock {

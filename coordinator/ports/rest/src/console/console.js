@@ -198,7 +198,6 @@ async function show(place, response) {
   if (find('.problem')) location.reload();
   prepare(page);
   renew(place, find('#main', page));
-  // During an upgrade, the page can come from a node that has no banner.
   if (find('#banner', page)) renew(find('#banner'), find('#banner', page));
   return true;
 }
