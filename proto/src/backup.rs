@@ -26,9 +26,7 @@ pub enum MalformedBackup {
     #[error("it is not a backup of Libra")]
     Magic,
     /// The file is a backup in a format that this build does not know.
-    #[error(
-        "it has backup format {0}, which this version of Libra cannot read: restore it with the version that wrote it"
-    )]
+    #[error("it has backup format {0}, which this version of Libra cannot read")]
     Format(char),
     /// A frame is longer than the maximum.
     #[error("frame {frame} claims {bytes} bytes")]

@@ -170,9 +170,13 @@ fn persist(temporary: NamedTempFile, path: &Path, replace: bool) -> Result<(), A
 /// Checks a whole backup file, and returns its summary. Error messages call the file `name`, not `file`.
 fn check(file: &Path, name: &Path) -> Result<BackupSummary, AdminError> {
     let unreadable = AdminError::file("read", name);
-    let damaged = |error: MalformedBackup| AdminError::Damaged {
-        path: name.to_owned(),
-        what: error.to_string(),
+    let damaged = |error: MalformedBackup| {
+        let (path, what) = (name.to_owned(), error.to_string());
+        if matches!(error, MalformedBackup::Format(_)) {
+            AdminError::BackupFormat { path, what }
+        } else {
+            AdminError::Damaged { path, what }
+        }
     };
     let mut file = File::open(file).map_err(&unreadable)?;
     let mut reader = BackupReader::default();

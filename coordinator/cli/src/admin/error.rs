@@ -80,6 +80,9 @@ pub(super) enum AdminError {
     /// The file for the backup already exists.
     #[error("{} already exists", path.display())]
     Exists { path: PathBuf },
+    /// Another version of Libra has written the backup file.
+    #[error("{} cannot be restored: {what}", path.display())]
+    BackupFormat { path: PathBuf, what: String },
     /// The backup file is incomplete or damaged.
     #[error("{} is damaged: {what}", path.display())]
     Damaged { path: PathBuf, what: String },
@@ -156,6 +159,7 @@ impl AdminError {
             Self::NoTerminal { .. } => "add --yes to confirm",
             Self::Arguments { next, .. } => next,
             Self::Exists { .. } => "choose another name, or replace it with --force",
+            Self::BackupFormat { .. } => "restore it with the version of Libra that wrote it",
             Self::Damaged { .. } => "make a new backup; this file cannot be restored",
             Self::Incomplete { .. } => {
                 "the coordinator and this command have different versions: use the cluster's \

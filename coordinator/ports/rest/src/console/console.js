@@ -198,7 +198,7 @@ async function show(place, response) {
   if (find('.problem')) location.reload();
   prepare(page);
   renew(place, find('#main', page));
-  if (find('#banner', page)) renew(find('#banner'), find('#banner', page));
+  renew(find('#banner'), find('#banner', page));
   return true;
 }
 
