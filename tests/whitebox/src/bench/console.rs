@@ -114,12 +114,12 @@ fn user(number: usize) -> [Entity; 2] {
         user: user.clone(),
         ..TokenRecord::default()
     };
-    let groups = vec![format!("team-{}", number % GROUPS)];
+    let own_groups = vec![format!("team-{}", number % GROUPS)];
     [
         Entity::Token(token),
         Entity::User(UserRecord {
             user,
-            groups,
+            own_groups,
             ..UserRecord::default()
         }),
     ]
