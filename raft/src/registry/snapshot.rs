@@ -243,10 +243,12 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
             let process = owner.process.clone();
             insert(&mut records.lock_owners, process, owner, "locks of")
         }
-        Entity::FolderVersions(versions) => {
-            records.folder_versions = Some(versions);
-            Ok(())
-        }
+        Entity::FolderVersions(versions) => match records.folder_versions.replace(versions) {
+            None => Ok(()),
+            Some(_) => Err(RestoreError::Duplicate {
+                what: "the versions of folders".to_owned(),
+            }),
+        },
         Entity::Server(it) => insert(&mut records.servers, it.id.clone(), it, "server"),
         Entity::ServerGroup(it) => insert(&mut records.server_groups, it.name.clone(), it, "group"),
         Entity::Session(session) => {
