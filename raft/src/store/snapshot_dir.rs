@@ -65,7 +65,7 @@ impl SnapshotDir {
                         supported: 1,
                     });
                 }
-                Err(ReadError::Restore(error @ RestoreError::TooOld { .. }))
+                Err(ReadError::Restore(error @ RestoreError::TooNew { .. }))
                     if restored.is_none() =>
                 {
                     let reason = error.to_string();
