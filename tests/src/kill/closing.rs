@@ -113,7 +113,7 @@ pub(crate) async fn check_all_slots(
 ) -> Result<()> {
     // Only the pool with the reserve can take all slots.
     let pools = api.pools().await?.pools;
-    let with_reserve = pools.iter().find(|it| it.reserved_slots > 0);
+    let with_reserve = pools.iter().find(|it| it.settings.reserved_slots > 0);
     let pool = with_reserve.map_or("default", |it| &it.name);
     let mut jobs = BTreeSet::new();
     for _ in 0..slots {
