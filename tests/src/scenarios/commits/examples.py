@@ -1,5 +1,7 @@
 """Fixed examples: what failed statements report, and what they leave on HDFS."""
 
+import itertools
+
 from clients import data_files, written_in
 from faults import Fault
 
@@ -133,11 +135,15 @@ def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hd
     libra.rows(insert)
     move = next(n for n, step in enumerate(faults.steps) if step.is_change)
     calls_before_move = sum(step.service == "metastore" for step in faults.steps[:move])
-    for number, written, rows in [(calls_before_move - 1, "no", 2), (calls_before_move, "unknown", 3)]:
+    # The metastore fails at one request after the other, until the file has moved.
+    for number in itertools.count(calls_before_move - 3):
         faults.arm(Fault("metastore", number, "before", True))
         end = libra.sql(insert)
         faults.arm(None)
-        assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), end
+        has_moved = len(libra.rows(f"SELECT * FROM {table}")) > 2
+        assert end.written == ("unknown" if has_moved else "no"), (has_moved, end)
+        if has_moved:
+            return
 
 
 def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):

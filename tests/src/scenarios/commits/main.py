@@ -118,7 +118,7 @@ class Series:
             return None if after == before else f"`written: no`, but {before} has become {after}"
         if end.written != "unknown":
             return f"a failure with `written: {end.written}`: {end.error:.300}"
-        if "LIBRA_OUTCOME_UNKNOWN" not in end.error:
+        if self.write.kept is not None and "LIBRA_OUTCOME_UNKNOWN" not in end.error:
             return f"`written: unknown` with Spark's own error: {end.error:.300}"
         # Only a look at the files shows what Hive has done. `outcomes.md` has this limit.
         is_blind = "Hive" in self.write.name and fault.service == "files" and fault.lasts

@@ -76,6 +76,10 @@ public final class HiveClients {
     }
     try {
       Object retries = Proxy.getInvocationHandler(retrying);
+      if (retries.getClass().getSimpleName().equals("SynchronizedHandler")) {
+        // The client of a remote metastore has this further layer.
+        retries = Proxy.getInvocationHandler(field(retries, "client").get(retries));
+      }
       Field base = field(retries, "base");
       Object inner = base.get(retries);
       if (inner.getClass().getName().equals(THRIFT_BASED_CLIENT)) {
@@ -84,7 +88,7 @@ public final class HiveClients {
         return () -> false;
       }
       return () -> metastoreClientOf(hive) == retrying;
-    } catch (ReflectiveOperationException otherHive) {
+    } catch (ReflectiveOperationException | IllegalArgumentException otherHive) {
       return () -> false;
     }
   }

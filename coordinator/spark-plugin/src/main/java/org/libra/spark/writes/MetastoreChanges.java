@@ -7,6 +7,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.catalog.CatalogDatabase;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.libra.spark.cancel.CancellableWrite;
@@ -49,12 +50,14 @@ final class MetastoreChanges {
     POSSIBLE_CHANGE
   }
 
+  private final ExternalCatalog catalog;
   private final HiveClients clients;
 
   /** The effect of the call that holds the connection. */
   private final AtomicReference<Effect> effect = new AtomicReference<>(Effect.NONE);
 
-  private MetastoreChanges(HiveClients clients) {
+  private MetastoreChanges(ExternalCatalog catalog, HiveClients clients) {
+    this.catalog = catalog;
     this.clients = clients;
   }
 
@@ -62,7 +65,7 @@ final class MetastoreChanges {
   static void watch(ExternalCatalog hiveCatalog) {
     try {
       HiveClients clients = new HiveClients(hiveCatalog);
-      clients.interceptCalls(new MetastoreChanges(clients)::onCall);
+      clients.interceptCalls(new MetastoreChanges(hiveCatalog, clients)::onCall);
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Spark has another HiveClient", error);
     }
@@ -72,6 +75,10 @@ final class MetastoreChanges {
     String name = method.getName();
     if (READING_CALLS.matcher(name).matches()) {
       return call.run();
+    }
+    if (name.equals("createDatabase") && arguments[0] instanceof CatalogDatabase schema) {
+      // Spark reads before each other change. So an outage ends the statement before its request.
+      catalog.databaseExists(schema.name());
     }
     boolean movesFiles = name.startsWith("load");
     if (movesFiles) {
