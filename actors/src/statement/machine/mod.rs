@@ -8,6 +8,7 @@
 //! no response to the operation.
 
 mod repeats;
+mod state;
 mod terms;
 
 use libra_proto::registry::{StatementError, Written};
@@ -16,6 +17,7 @@ use libra_proto::types::ErrorClass;
 use crate::spark::MAX_OPERATION_START_TIME;
 
 use repeats::Repeats;
+use state::{Outage, Question, State};
 
 #[expect(clippy::cast_possible_truncation, reason = "it is less than a second")]
 const MAX_OPERATION_START_MS: u64 = MAX_OPERATION_START_TIME.as_millis() as u64;
@@ -30,55 +32,38 @@ pub use terms::{
     Action, End, Event, Failure, Intents, KnownStatus, Limits, Now, RecoveryState, Stopped,
 };
 
-/// How the statement ends once its operation id is poisoned.
-#[derive(Debug, Clone, PartialEq)]
-struct AfterPoison(End);
-
 /// The state machine of one running statement.
 #[derive(Debug, Clone)]
 pub struct Machine {
     limits: Limits,
-    remembers_operations: bool,
-    seen: bool,
-    stored_whole: bool,
-    only_reads: bool,
-    session_continues: bool,
-    /// Whether Spark may have received the operation.
-    sent: bool,
-    /// Whether the current attempt is the first one that sends the operation.
-    first_send: bool,
+    /// What was known at the start. Never changes.
+    recovery: RecoveryState,
     intents: Intents,
-    refused_since: Option<u64>,
-    silent_since: Option<u64>,
+    state: State,
+    question: Option<Question>,
+    outage: Option<Outage>,
+    /// Attempts since the last response. Each one doubles the backoff.
     attempts: u32,
     repeats: Repeats,
-    poisoning: Option<AfterPoison>,
-    /// Whether the session's epoch must be confirmed before the next action.
-    unconfirmed: bool,
-    /// Whether the operation's status was requested because of a Java error.
-    after_java_error: bool,
 }
 
 impl Machine {
     /// Creates the state machine of a statement.
     pub fn new(limits: Limits, recovery: RecoveryState) -> Self {
+        let RecoveryState { fresh, seen, .. } = recovery;
         Self {
             limits,
-            remembers_operations: recovery.remembers_operations,
-            seen: recovery.seen,
-            stored_whole: recovery.stored_whole,
-            only_reads: recovery.only_reads,
-            session_continues: recovery.session_continues,
-            sent: !recovery.fresh,
-            first_send: false,
+            recovery,
             intents: Intents::default(),
-            refused_since: None,
-            silent_since: None,
+            state: if fresh {
+                State::NotSent
+            } else {
+                State::Sent { seen }
+            },
+            question: None,
+            outage: None,
             attempts: 0,
             repeats: Repeats::default(),
-            poisoning: None,
-            unconfirmed: false,
-            after_java_error: false,
         }
     }
 
@@ -89,7 +74,7 @@ impl Machine {
 
     /// Whether Spark may have received the operation.
     pub fn has_sent(&self) -> bool {
-        self.sent
+        self.state != State::NotSent
     }
 
     /// The latest value that was passed to [`Machine::set_intents`].
@@ -103,7 +88,7 @@ impl Machine {
             Event::Begin | Event::Waited => self.attempt(now),
             Event::Attached => {
                 self.on_answer();
-                self.seen = true;
+                self.state.on_response();
                 Action::Read
             }
             Event::Complete => finish(End::Succeeded),
@@ -120,16 +105,18 @@ impl Machine {
             }
             Event::Failed(failure) => self.failed(failure, now),
             Event::Status(status) => self.on_status(status, now),
-            Event::Poisoned => match self.poisoning.take() {
-                Some(AfterPoison(end)) => finish(end),
-                None => self.attempt(now),
+            Event::Poisoned => match &self.state {
+                State::Poisoning { end, .. } => finish(end.clone()),
+                _ => self.attempt(now),
             },
             Event::Arrived => {
-                self.poisoning = None;
+                if let State::Poisoning { seen, .. } = self.state {
+                    self.state = State::Sent { seen };
+                }
                 Action::Reattach
             }
             Event::Owner(true) => {
-                self.unconfirmed = false;
+                self.close(Question::Owner);
                 self.wait(false)
             }
             Event::Owner(false) => Action::Stop,
@@ -138,51 +125,46 @@ impl Machine {
                 self.wait(false)
             }
             Event::StopUnanswered => match self.requested_end() {
-                Some(end) if !self.sent => finish(end),
-                Some(end) if self.only_reads => stop_in_spark(end),
-                _ => stop_in_spark(unknown(
-                    "Spark did not confirm that it stopped the statement",
-                )),
+                Some(end) if !self.has_sent() => finish(end),
+                Some(end) if self.recovery.only_reads => stop_in_spark(end),
+                _ => give_up("Spark did not confirm that it stopped the statement"),
             },
         }
     }
 
     fn attempt(&mut self, now: Now) -> Action {
-        if self.unconfirmed {
+        if self.question == Some(Question::Owner) {
             return Action::ConfirmEpoch;
         }
-        if self.stored_whole {
+        if self.recovery.stored_whole {
             return finish(End::Succeeded);
         }
-        if self.poisoning.is_some() {
-            return Action::Poison;
-        }
-        if self.sent {
-            let ms = MAX_OPERATION_START_MS.saturating_sub(now.running_for_ms);
-            return if self.seen || ms == 0 {
-                Action::Reattach
-            } else {
-                Action::Wait {
-                    ms,
-                    reconnecting: false,
+        let ms = MAX_OPERATION_START_MS.saturating_sub(now.running_for_ms);
+        match self.state {
+            State::NotSent => match self.requested_end() {
+                Some(end) => finish(end),
+                None => {
+                    self.state = State::FirstSend;
+                    Action::Execute
                 }
-            };
-        }
-        match self.requested_end() {
-            Some(end) => finish(end),
-            None => self.execute(),
+            },
+            State::FirstSend | State::Sent { seen: false } if ms > 0 => Action::Wait {
+                ms,
+                reconnecting: false,
+            },
+            State::FirstSend | State::Sent { .. } => Action::Reattach,
+            State::Poisoning { .. } => Action::Poison,
         }
     }
 
-    fn execute(&mut self) -> Action {
-        self.first_send = !self.sent;
-        self.sent = true;
-        Action::Execute
+    /// Closes the question. Returns whether it was open.
+    fn close(&mut self, question: Question) -> bool {
+        self.question.take_if(|open| *open == question).is_some()
     }
 
     fn failed(&mut self, failure: Failure, now: Now) -> Action {
-        let first_send = std::mem::take(&mut self.first_send);
-        self.after_java_error = false;
+        let first_send = self.state.end_request();
+        self.close(Question::JavaError);
         match failure {
             Failure::Statement(error) => finish(End::FailedInSpark(error)),
             Failure::Canceled(stopped) => self.canceled(stopped),
@@ -197,15 +179,15 @@ impl Machine {
             }
             Failure::SessionLost(reason) => Action::SessionLost {
                 reason,
-                never_sent: first_send && !self.seen,
+                never_sent: first_send,
             },
             Failure::Disconnected => {
-                self.unconfirmed = true;
+                self.question = Some(Question::Owner);
                 Action::ConfirmEpoch
             }
             Failure::PositionLost => stop_in_spark(
                 self.requested_end()
-                    .filter(|_| self.only_reads)
+                    .filter(|_| self.recovery.only_reads)
                     .unwrap_or_else(|| {
                         lost(
                             "Spark no longer has the part of the result that is missing here",
@@ -217,7 +199,7 @@ impl Machine {
             Failure::Damaged(cause) => stop_in_spark(lost(&cause, Written::Unknown)),
             Failure::Refused => {
                 if first_send {
-                    self.sent = false;
+                    self.state = State::NotSent;
                 }
                 self.refused(now)
             }
@@ -228,23 +210,24 @@ impl Machine {
             Failure::Rejected(cause) | Failure::Unexplained(cause) => {
                 self.failed_again(&cause, true, now)
             }
-            Failure::JavaError(cause) => {
-                let is_repeated = self.silent_since.is_some();
-                let action = self.failed_again(&cause, true, now);
-                let waits = matches!(action, Action::Wait { .. });
-                self.after_java_error =
-                    is_repeated && waits && self.sent && self.remembers_operations;
-                if self.after_java_error {
-                    Action::AskStatus
-                } else {
-                    action
-                }
-            }
+            Failure::JavaError(cause) => self.on_java_error(&cause, now),
             Failure::Unreachable(cause) => self.failed_again(&cause, false, now),
             Failure::ContextStopped { refused } => {
                 let never_ran = refused && first_send;
-                finish(self.without_context(never_ran || self.only_reads))
+                finish(self.without_context(never_ran || self.recovery.only_reads))
             }
+        }
+    }
+
+    /// Retries once, because perhaps only the call has failed. Then asks for the operation's status.
+    fn on_java_error(&mut self, cause: &str, now: Now) -> Action {
+        let asks = self.outage.is_some() && self.has_sent() && self.recovery.remembers_operations;
+        match self.failed_again(cause, true, now) {
+            Action::Wait { .. } if asks => {
+                self.question = Some(Question::JavaError);
+                Action::AskStatus
+            }
+            action => action,
         }
     }
 
@@ -270,17 +253,26 @@ impl Machine {
         })
     }
 
+    /// The current outage. It begins now if there is none.
+    fn outage(&mut self, now: Now) -> &mut Outage {
+        self.outage.get_or_insert(Outage {
+            since_ms: now.monotonic_ms,
+            refused_since_ms: None,
+        })
+    }
+
     fn refused(&mut self, now: Now) -> Action {
-        let since = *self.refused_since.get_or_insert(now.monotonic_ms);
+        let outage = self.outage(now);
+        let since = *outage.refused_since_ms.get_or_insert(now.monotonic_ms);
         let gone = now.monotonic_ms.saturating_sub(since) >= self.limits.refused_ms;
-        if gone && self.session_continues {
+        if gone && self.recovery.session_continues {
             return Action::SessionLost {
                 reason: ENDED.to_owned(),
-                never_sent: !self.sent,
+                never_sent: !self.has_sent(),
             };
         }
-        if gone && self.sent {
-            return self.give_up(ENDED);
+        if gone && self.has_sent() {
+            return give_up(ENDED);
         }
         self.silent(now)
     }
@@ -288,27 +280,27 @@ impl Machine {
     /// Retries, because the connection may be lost only for a while. Gives up if every attempt has failed in the
     /// same way for [`Limits::repeated_ms`]. `answered`: Spark has answered, but with an error.
     fn failed_again(&mut self, cause: &str, answered: bool, now: Now) -> Action {
-        self.refused_since = None;
+        self.outage(now).refused_since_ms = None;
         let repeated_ms = self.repeats.note(answered, now.monotonic_ms);
-        if self.sent && repeated_ms >= self.limits.repeated_ms {
-            return self.give_up(cause);
+        if self.has_sent() && repeated_ms >= self.limits.repeated_ms {
+            return give_up(cause);
         }
         self.silent(now)
     }
 
     fn silent(&mut self, now: Now) -> Action {
-        if !self.sent
+        if !self.has_sent()
             && let Some(end) = self.requested_end()
         {
             return finish(end);
         }
-        let since = *self.silent_since.get_or_insert(now.monotonic_ms);
+        let since = self.outage(now).since_ms;
         if now.monotonic_ms.saturating_sub(since) < self.limits.unreachable_ms {
             self.attempts += 1;
             return self.wait(true);
         }
-        if self.sent {
-            self.give_up("Spark could not be reached")
+        if self.has_sent() {
+            give_up("Spark could not be reached")
         } else {
             finish(unreachable(
                 "Spark could not be reached; the statement was never sent",
@@ -316,31 +308,22 @@ impl Machine {
         }
     }
 
-    /// Ends the statement with an unknown outcome, because no useful answer of Spark can be expected any more.
-    /// The operation may still be running, or the request that starts it may still arrive.
-    fn give_up(&mut self, why: &str) -> Action {
-        self.poisoning = None;
-        stop_in_spark(unknown(why))
-    }
-
     fn not_found(&mut self, now: Now) -> Action {
         self.on_answer();
         match self.requested_end_of_missing(now) {
             Some(end) => self.poison(end),
-            None if self.remembers_operations => Action::AskStatus,
+            None if self.recovery.remembers_operations => Action::AskStatus,
             None => finish(forgotten()),
         }
     }
 
     fn on_status(&mut self, status: KnownStatus, now: Now) -> Action {
-        if std::mem::take(&mut self.after_java_error) {
+        if self.close(Question::JavaError) {
             return match status {
                 KnownStatus::Failed => stop_in_spark(java_error()),
-                KnownStatus::Ending if self.only_reads => stop_in_spark(java_error()),
+                KnownStatus::Ending if self.recovery.only_reads => stop_in_spark(java_error()),
                 // The status does not tell whether a write succeeded.
-                KnownStatus::Ending => {
-                    stop_in_spark(unknown("a Java error in Spark hides its end"))
-                }
+                KnownStatus::Ending => give_up("a Java error in Spark hides its end"),
                 _ => self.wait(true),
             };
         }
@@ -357,21 +340,24 @@ impl Machine {
             KnownStatus::Cancelled(stopped) => self.canceled(stopped),
             KnownStatus::Unknown => match self.requested_end_of_missing(now) {
                 Some(end) => self.poison(end),
-                None if self.may_send_again(now) => self.execute(),
+                None if self.may_send_again(now) => Action::Execute,
                 None => self.poison(forgotten()),
             },
         }
     }
 
     fn may_send_again(&self, now: Now) -> bool {
-        self.remembers_operations && !self.seen && now.running_for_ms < self.limits.resend_within_ms
+        self.recovery.remembers_operations
+            && !self.state.is_seen()
+            && now.running_for_ms < self.limits.resend_within_ms
     }
 
     fn poison(&mut self, end: End) -> Action {
-        if !self.remembers_operations {
+        if !self.recovery.remembers_operations {
             return finish(self.end_of_forgotten());
         }
-        self.poisoning = Some(AfterPoison(end));
+        let seen = self.state.is_seen();
+        self.state = State::Poisoning { seen, end };
         Action::Poison
     }
 
@@ -383,19 +369,18 @@ impl Machine {
     /// so a write needs the same proof as for sending it again.
     fn requested_end_of_missing(&self, now: Now) -> Option<End> {
         self.requested_end()
-            .filter(|_| self.only_reads || self.may_send_again(now))
+            .filter(|_| self.recovery.only_reads || self.may_send_again(now))
     }
 
     /// How a statement ends if Spark no longer knows its operation. The operation may have run completely.
     fn end_of_forgotten(&self) -> End {
-        let requested = self.requested_end().filter(|_| self.only_reads);
+        let requested = self.requested_end().filter(|_| self.recovery.only_reads);
         requested.unwrap_or_else(forgotten)
     }
 
     fn on_answer(&mut self) {
-        self.refused_since = None;
-        self.silent_since = None;
-        self.first_send = false;
+        self.outage = None;
+        self.state.end_request();
     }
 
     /// Records that Spark has sent a response. The next failure then counts as the first one again.
@@ -425,6 +410,12 @@ fn stop_in_spark(end: End) -> Action {
         end,
         needs_cleanup: true,
     }
+}
+
+/// Ends the statement with an unknown outcome, because no useful answer of Spark can be expected any more.
+/// The operation may still be running, or the request that starts it may still arrive.
+fn give_up(why: &str) -> Action {
+    stop_in_spark(unknown(why))
 }
 
 fn interrupted() -> End {
