@@ -16,6 +16,7 @@ use tonic::transport::server::Connected as _;
 
 use crate::call::{Sender, Thrift, invalid_request, too_large};
 use crate::codec::{EXCEPTION, Fields, ParseError, frame, read_frame, read_login, read_message};
+use crate::hive::{Body, TApplicationException, TOpenSessionReq};
 use crate::methods::{answer, reply};
 use crate::sessions::close_abandoned;
 
@@ -109,13 +110,19 @@ impl Transport {
                 let text = |id| {
                     first
                         .body
-                        .field(1)
+                        .field(Body::REQ)
                         .field(id)
                         .text()
                         .filter(|_| first.method == "OpenSession")
                         .unwrap_or_default()
                 };
-                if let Err(error) = self.log_in((text(2), text(3))).await {
+                if let Err(error) = self
+                    .log_in((
+                        text(TOpenSessionReq::USERNAME),
+                        text(TOpenSessionReq::PASSWORD),
+                    ))
+                    .await
+                {
                     return self.write(&reply(&first, Err(error.into()))).await;
                 }
             }
@@ -232,7 +239,7 @@ impl Transport {
         } else {
             self.write_message(
                 Fields::new()
-                    .bytes(1, reason)
+                    .bytes(TApplicationException::MESSAGE, reason)
                     .into_message(EXCEPTION, "", 0),
             )
             .await?;

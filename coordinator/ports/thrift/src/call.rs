@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::codec::Value;
+use crate::hive::{Handle, Request};
 use crate::pages::Readers;
 
 /// How long a call waits for a leader of the cluster. Clients do not repeat a call that has got an error.
@@ -134,6 +135,13 @@ pub(crate) struct Call<'a> {
 }
 
 impl Call<'_> {
+    /// Reads a field of the `THandleIdentifier` of the call's session or operation.
+    pub(crate) fn handle(&self, field: i16) -> Result<Uuid, ServiceError> {
+        let identifier = self.request.field(Request::HANDLE).field(Handle::ID);
+        let bytes = identifier.field(field).bytes().unwrap_or_default();
+        Uuid::from_slice(bytes).map_err(|_| invalid_request("it has no handle"))
+    }
+
     /// Goes on as `caller`, who acts for the user of a session.
     pub(crate) fn continue_as(&self, caller: &Caller) -> Result<(), ServiceError> {
         self.sender.foreign_users.check(caller)?;

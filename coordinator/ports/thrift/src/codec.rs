@@ -113,7 +113,7 @@ pub struct Message<'a> {
     pub kind: u32,
     pub method: &'a str,
     pub sequence: i32,
-    /// A struct. Field 1 of a call is its request, and field 0 of an answer is its response.
+    /// A struct that contains the request, the response, or the fields of the exception.
     pub body: Value<'a>,
 }
 

@@ -8,55 +8,55 @@ use libra_storage::Column;
 use libra_storage::render::{self, Cells, HiveText, UnknownZone};
 
 use crate::codec::{Fields, frame, kind, length};
+use crate::hive::{
+    TColumn, TColumnDesc, TPrimitiveTypeEntry, TRowSet, TTableSchema, TTypeDesc, TTypeEntry,
+    TTypeId, TTypeQualifierValue, TTypeQualifiers, TypedColumn,
+};
 
-/// The `TTypeId` of strings, and of the types that Hive lacks.
-const STRING: i32 = 7;
-const DECIMAL: i32 = 15;
-const VARCHAR: i32 = 18;
-const CHAR: i32 = 19;
-
-/// The `TTypeId` for a type in Spark's DDL.
+/// The `TTypeId` for a type in Spark's DDL. Types that Hive lacks are strings.
 fn type_id(ddl: &str) -> i32 {
     let mut words = ddl.split(['(', '<', ' ']);
     match (words.next().unwrap_or_default(), words.next()) {
-        ("boolean", _) => 0,
-        ("tinyint", _) => 1,
-        ("smallint", _) => 2,
-        ("int", _) => 3,
-        ("bigint", _) => 4,
-        ("float", _) => 5,
-        ("double", _) => 6,
-        ("timestamp" | "timestamp_ntz" | "timestamp_ltz", _) => 8,
-        ("binary", _) => 9,
-        ("array", _) => 10,
-        ("map", _) => 11,
-        ("struct", _) => 12,
-        ("decimal", _) => DECIMAL,
-        ("void", _) => 16,
-        ("date", _) => 17,
-        ("varchar", _) => VARCHAR,
-        ("char", _) => CHAR,
-        ("interval", Some("year" | "month")) => 20,
-        ("interval", Some(_)) => 21,
-        _ => STRING,
+        ("boolean", _) => TTypeId::BOOLEAN,
+        ("tinyint", _) => TTypeId::TINYINT,
+        ("smallint", _) => TTypeId::SMALLINT,
+        ("int", _) => TTypeId::INT,
+        ("bigint", _) => TTypeId::BIGINT,
+        ("float", _) => TTypeId::FLOAT,
+        ("double", _) => TTypeId::DOUBLE,
+        ("timestamp" | "timestamp_ntz" | "timestamp_ltz", _) => TTypeId::TIMESTAMP,
+        ("binary", _) => TTypeId::BINARY,
+        ("array", _) => TTypeId::ARRAY,
+        ("map", _) => TTypeId::MAP,
+        ("struct", _) => TTypeId::STRUCT,
+        ("decimal", _) => TTypeId::DECIMAL,
+        ("void", _) => TTypeId::NULL,
+        ("date", _) => TTypeId::DATE,
+        ("varchar", _) => TTypeId::VARCHAR,
+        ("char", _) => TTypeId::CHAR,
+        ("interval", Some("year" | "month")) => TTypeId::INTERVAL_YEAR_MONTH,
+        ("interval", Some(_)) => TTypeId::INTERVAL_DAY_TIME,
+        _ => TTypeId::STRING,
     }
 }
 
 /// A `TColumn`. `values` are `rows` encoded values.
 fn column(type_id: i32, rows: usize, values: &[u8], nulls: &[u8]) -> Fields {
     let (field, code) = match type_id {
-        0 => (1, kind::BOOL),
-        1 => (2, kind::BYTE),
-        2 => (3, kind::I16),
-        3 => (4, kind::I32),
-        4 => (5, kind::I64),
-        5 | 6 => (6, kind::DOUBLE),
-        9 => (8, kind::BINARY),
-        _ => (7, kind::BINARY),
+        TTypeId::BOOLEAN => (TColumn::BOOL_VAL, kind::BOOL),
+        TTypeId::TINYINT => (TColumn::BYTE_VAL, kind::BYTE),
+        TTypeId::SMALLINT => (TColumn::I16_VAL, kind::I16),
+        TTypeId::INT => (TColumn::I32_VAL, kind::I32),
+        TTypeId::BIGINT => (TColumn::I64_VAL, kind::I64),
+        TTypeId::FLOAT | TTypeId::DOUBLE => (TColumn::DOUBLE_VAL, kind::DOUBLE),
+        TTypeId::BINARY => (TColumn::BINARY_VAL, kind::BINARY),
+        _ => (TColumn::STRING_VAL, kind::BINARY),
     };
     Fields::new().nested(
         field,
-        &Fields::new().list(1, code, rows, values).bytes(2, nulls),
+        &Fields::new()
+            .list(TypedColumn::VALUES, code, rows, values)
+            .bytes(TypedColumn::NULLS, nulls),
     )
 }
 
@@ -67,25 +67,35 @@ pub(crate) fn schema(columns: &[Column]) -> Fields {
         .map(|it| (it.name.as_str(), it.kind.as_str()));
     let named = named.chain(columns.is_empty().then_some(("Result", "string")));
     let described = named.zip(1..).map(|((name, ddl), position)| {
-        let mut entry = Fields::new().int(1, type_id(ddl));
+        let mut entry = Fields::new().int(TPrimitiveTypeEntry::TYPE, type_id(ddl));
         let names: &[&str] = match type_id(ddl) {
-            DECIMAL => &["precision", "scale"],
-            VARCHAR | CHAR => &["characterMaximumLength"],
+            TTypeId::DECIMAL => &["precision", "scale"],
+            TTypeId::VARCHAR | TTypeId::CHAR => &["characterMaximumLength"],
             _ => &[],
         };
         if !names.is_empty() {
             let numbers = ddl.split(['(', ',', ')']).filter_map(|it| it.parse().ok());
-            let numbers = numbers.map(|it| Fields::new().int(1, it).into_struct());
+            let numbers = numbers.map(|it| {
+                Fields::new()
+                    .int(TTypeQualifierValue::I32_VALUE, it)
+                    .into_struct()
+            });
             let qualifiers: Vec<_> = names.iter().copied().zip(numbers).collect();
-            entry = entry.nested(2, &Fields::new().map(1, kind::STRUCT, &qualifiers));
+            entry = entry.nested(
+                TPrimitiveTypeEntry::TYPE_QUALIFIERS,
+                &Fields::new().map(TTypeQualifiers::QUALIFIERS, kind::STRUCT, &qualifiers),
+            );
         }
-        let description = Fields::new().structs(1, vec![Fields::new().nested(1, &entry)]);
+        let description = Fields::new().structs(
+            TTypeDesc::TYPES,
+            vec![Fields::new().nested(TTypeEntry::PRIMITIVE_ENTRY, &entry)],
+        );
         Fields::new()
-            .bytes(1, name)
-            .nested(2, &description)
-            .int(3, position)
+            .bytes(TColumnDesc::COLUMN_NAME, name)
+            .nested(TColumnDesc::TYPE_DESC, &description)
+            .int(TColumnDesc::POSITION, position)
     });
-    Fields::new().structs(1, described.collect())
+    Fields::new().structs(TTableSchema::COLUMNS, described.collect())
 }
 
 /// A `TRowSet` with one column of texts.
@@ -94,7 +104,7 @@ pub(crate) fn lines(lines: &[String]) -> Fields {
     row_set(
         0,
         vec![column(
-            STRING,
+            TTypeId::STRING,
             lines.len(),
             &values,
             &vec![0; lines.len().div_ceil(8)],
@@ -171,7 +181,7 @@ fn write_value(
 
 fn row_set(start: u64, columns: Vec<Fields>) -> Fields {
     Fields::new()
-        .long(1, start)
-        .structs(2, Vec::new())
-        .structs(3, columns)
+        .long(TRowSet::START_ROW_OFFSET, start)
+        .structs(TRowSet::ROWS, Vec::new())
+        .structs(TRowSet::COLUMNS, columns)
 }

@@ -15,15 +15,12 @@ use tokio::time::{Instant, sleep};
 use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, invalid_request};
 use crate::codec::Fields;
 use crate::columns;
+use crate::hive::{
+    FetchType, TFetchOrientation, TFetchResultsReq, TFetchResultsResp, TGetResultSetMetadataResp,
+};
 use crate::operations::find;
 use crate::pages::Reader;
 use crate::sessions::{Session, until_succeeded};
-
-/// Codes of `TFetchOrientation`, and the `fetchType` of logs.
-const NEXT: i64 = 0;
-const PRIOR: i64 = 1;
-const FIRST: i64 = 4;
-const LOG: i64 = 1;
 
 const DEFAULT_PAGE_ROWS: u64 = 1_000;
 const MAX_PAGE_ROWS: u64 = 100_000;
@@ -47,12 +44,15 @@ pub(crate) async fn schema(call: &Call<'_>) -> Result<Fields, Failure> {
             }
         },
     };
-    Ok(Fields::new().nested(2, &columns::schema(&columns)))
+    Ok(Fields::new().nested(
+        TGetResultSetMetadataResp::SCHEMA,
+        &columns::schema(&columns),
+    ))
 }
 
 pub(crate) async fn results(call: &Call<'_>) -> Result<Fields, Failure> {
     let (session, statement) = find(call).await?;
-    if call.request.field(4).number() == Some(LOG) {
+    if call.request.field(TFetchResultsReq::FETCH_TYPE).number() == Some(FetchType::LOG) {
         return Ok(response(
             &columns::lines(&new_log_lines(call, &session, &statement)),
             false,
@@ -156,14 +156,18 @@ fn wanted_page(call: &Call<'_>, sequence: i32, last: Cursor) -> Result<Cursor, S
             1.. => {}
         }
     }
-    let rows = call.request.field(3).number().filter(|it| *it > 0);
+    let rows = call
+        .request
+        .field(TFetchResultsReq::MAX_ROWS)
+        .number()
+        .filter(|it| *it > 0);
     let rows = rows
         .map_or(DEFAULT_PAGE_ROWS, i64::cast_unsigned)
         .min(MAX_PAGE_ROWS);
-    let start = match call.request.field(2).number().unwrap_or(NEXT) {
-        NEXT => last.end,
-        PRIOR => last.start.saturating_sub(rows),
-        FIRST => 0,
+    let start = match orientation(call) {
+        TFetchOrientation::NEXT => last.end,
+        TFetchOrientation::PRIOR => last.start.saturating_sub(rows),
+        TFetchOrientation::FIRST => 0,
         other => {
             return Err(ServiceError::invalid(
                 "orientation",
@@ -179,8 +183,15 @@ fn wanted_page(call: &Call<'_>, sequence: i32, last: Cursor) -> Result<Cursor, S
     })
 }
 
+fn orientation(call: &Call<'_>) -> i64 {
+    let named = call.request.field(TFetchResultsReq::ORIENTATION);
+    named.number().unwrap_or(TFetchOrientation::NEXT)
+}
+
 fn response(rows: &Fields, has_more: bool) -> Fields {
-    Fields::new().flag(2, has_more).nested(3, rows)
+    Fields::new()
+        .flag(TFetchResultsResp::HAS_MORE_ROWS, has_more)
+        .nested(TFetchResultsResp::RESULTS, rows)
 }
 
 /// The log is made from the statement's present state. Clients ask until they get no new line.
@@ -217,6 +228,6 @@ fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapsh
         logs.pop_first();
     }
     let sent = logs.insert(job, lines.clone()).unwrap_or_default();
-    lines.retain(|line| call.request.field(2).number() == Some(FIRST) || !sent.contains(line));
+    lines.retain(|line| orientation(call) == TFetchOrientation::FIRST || !sent.contains(line));
     lines
 }

@@ -1,9 +1,10 @@
 //! The port for clients of HiveServer2's Thrift protocol: beeline, Hive JDBC, PyHive, impyla and dbt.
 //!
 //! A Thrift session is a Spark session of its own, and an operation is a normal statement. So are the metadata calls,
-//! which Libra's plug-in answers. Numbers of fields and constants are those of Hive's `TCLIService.thrift`.
+//! which Libra's plug-in answers.
 //!
 //! - `codec`: Thrift's binary protocol. `binary`, `http`: the transports. The first bytes of a connection select one.
+//! - `hive`: the names of all field ids and enum values.
 //! - `call`: the sender of a call, and its errors. `methods`: the table of methods.
 //! - `sessions`, `operations`, `fetch`: the methods. `pages`: reads rows. `columns`: writes them.
 //! - `settings`: the settings that Libra obeys itself, and those that it refuses.
@@ -16,6 +17,7 @@ mod call;
 pub mod codec;
 mod columns;
 mod fetch;
+mod hive;
 mod http;
 mod methods;
 mod operations;

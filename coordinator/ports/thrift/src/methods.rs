@@ -8,12 +8,11 @@ use tokio::time::Instant;
 
 use crate::call::{Call, Failure, LEADER_WAIT, Sender, Thrift, invalid_request};
 use crate::codec::{CALL, EXCEPTION, Fields, Message, ParseError, REPLY, read_message};
+use crate::hive::{
+    Body, ExceptionType, Response, TApplicationException, TGetInfoResp, TGetInfoValue,
+    TOpenSessionResp, TOperationType, TStatus, TStatusCode,
+};
 use crate::{fetch, operations, sessions};
-
-/// Codes of `TStatusCode` and of `TApplicationException`.
-const SUCCESS: i32 = 0;
-const ERROR: i32 = 3;
-const UNKNOWN_METHOD: i32 = 1;
 
 type Method = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Fields, Failure>>;
 
@@ -37,15 +36,17 @@ fn method_for_session(name: &str) -> Option<Method> {
         "GetInfo" => |call| sessions::info(call).boxed(),
         "SetClientInfo" => |call| sessions::check(call).boxed(),
         "ExecuteStatement" => |call| operations::execute(call).boxed(),
-        "GetTypeInfo" => |call| list(call, 1, "types").boxed(),
-        "GetCatalogs" => |call| list(call, 2, "catalogs").boxed(),
-        "GetSchemas" => |call| list(call, 3, "schemas").boxed(),
-        "GetTables" => |call| list(call, 4, "tables").boxed(),
-        "GetTableTypes" => |call| list(call, 5, "table-types").boxed(),
-        "GetColumns" => |call| list(call, 6, "columns").boxed(),
-        "GetFunctions" => |call| list(call, 7, "functions").boxed(),
-        "GetPrimaryKeys" => |call| list(call, 8, "primary-keys").boxed(),
-        "GetCrossReference" => |call| list(call, 8, "foreign-keys").boxed(),
+        "GetTypeInfo" => |call| list(call, TOperationType::GET_TYPE_INFO, "types").boxed(),
+        "GetCatalogs" => |call| list(call, TOperationType::GET_CATALOGS, "catalogs").boxed(),
+        "GetSchemas" => |call| list(call, TOperationType::GET_SCHEMAS, "schemas").boxed(),
+        "GetTables" => |call| list(call, TOperationType::GET_TABLES, "tables").boxed(),
+        "GetTableTypes" => {
+            |call| list(call, TOperationType::GET_TABLE_TYPES, "table-types").boxed()
+        }
+        "GetColumns" => |call| list(call, TOperationType::GET_COLUMNS, "columns").boxed(),
+        "GetFunctions" => |call| list(call, TOperationType::GET_FUNCTIONS, "functions").boxed(),
+        "GetPrimaryKeys" => |call| list(call, TOperationType::UNKNOWN, "primary-keys").boxed(),
+        "GetCrossReference" => |call| list(call, TOperationType::UNKNOWN, "foreign-keys").boxed(),
         _ => return None,
     })
 }
@@ -78,8 +79,11 @@ async fn answer_parsed(
     let name = message.method;
     let Some(method) = method_for_statement(name).or(method_for_session(name)) else {
         let exception = Fields::new()
-            .bytes(1, format!("Invalid method name: '{name}'"))
-            .int(2, UNKNOWN_METHOD);
+            .bytes(
+                TApplicationException::MESSAGE,
+                format!("Invalid method name: '{name}'"),
+            )
+            .int(TApplicationException::TYPE, ExceptionType::UNKNOWN_METHOD);
         return Ok(exception.into_message(EXCEPTION, name, message.sequence));
     };
     let access = thrift.authenticate(name, sender).await;
@@ -94,7 +98,7 @@ async fn answer_parsed(
             sender,
             caller: caller.with_leader_deadline(Instant::now() + LEADER_WAIT),
             sequence: message.sequence,
-            request: message.body.field(1),
+            request: message.body.field(Body::REQ),
             held: access.holder().hold(Limit::Requests, 1)?.into(),
         };
         access.run_while_valid(true, method(&call)).await?
@@ -118,31 +122,41 @@ pub(crate) fn reply(message: &Message<'_>, outcome: Result<Fields, Failure>) -> 
         // This is the only response without a status.
         Ok(response) if message.method == "GetQueryId" => response,
         Err(failure) if message.method == "GetQueryId" => {
-            let exception = Fields::new().bytes(1, failure.describe().1);
+            let exception =
+                Fields::new().bytes(TApplicationException::MESSAGE, failure.describe().1);
             return exception.into_message(EXCEPTION, message.method, message.sequence);
         }
-        Ok(response) => response.nested(1, &Fields::new().int(1, SUCCESS)),
+        Ok(response) => response.nested(
+            Response::STATUS,
+            &Fields::new().int(TStatus::STATUS_CODE, TStatusCode::SUCCESS),
+        ),
         Err(failure) => {
             // Clients refuse an answer without its required fields, and would hide the error.
             let required = match message.method {
-                "OpenSession" => {
-                    Fields::new().int(2, sessions::protocol_version(message.body.field(1)))
-                }
-                "GetInfo" => Fields::new().nested(2, &Fields::new().bytes(1, "")),
+                "OpenSession" => Fields::new().int(
+                    TOpenSessionResp::SERVER_PROTOCOL_VERSION,
+                    sessions::protocol_version(message.body.field(Body::REQ)),
+                ),
+                "GetInfo" => Fields::new().nested(
+                    TGetInfoResp::INFO_VALUE,
+                    &Fields::new().bytes(TGetInfoValue::STRING_VALUE, ""),
+                ),
                 _ => Fields::new(),
             };
             let (state, text) = failure.describe();
             required.nested(
-                1,
+                Response::STATUS,
                 &Fields::new()
-                    .int(1, ERROR)
-                    .bytes(3, state)
-                    .int(4, 0)
-                    .bytes(5, text),
+                    .int(TStatus::STATUS_CODE, TStatusCode::ERROR)
+                    .bytes(TStatus::SQL_STATE, state)
+                    .int(TStatus::ERROR_CODE, 0)
+                    .bytes(TStatus::ERROR_MESSAGE, text),
             )
         }
     };
-    Fields::new()
-        .nested(0, &response)
-        .into_message(REPLY, message.method, message.sequence)
+    Fields::new().nested(Body::SUCCESS, &response).into_message(
+        REPLY,
+        message.method,
+        message.sequence,
+    )
 }

@@ -13,6 +13,11 @@ use uuid::Uuid;
 
 use crate::call::{Call, Failure, invalid_request};
 use crate::codec::{Fields, Value};
+use crate::hive::{
+    Handle, MetadataRequest, Response, TExecuteStatementReq, TGetColumnsReq,
+    TGetOperationStatusResp, TGetQueryIdResp, TGetTablesReq, THandleIdentifier, TOperationHandle,
+    TOperationState, TOperationType,
+};
 use crate::sessions::{Session, until_succeeded};
 use crate::settings;
 
@@ -21,43 +26,26 @@ const JDBC_POLL: Duration = Duration::from_secs(1);
 /// Python's clients, which do not count their calls, sleep after a poll: dbt for 5 s.
 const PYTHON_POLL: Duration = Duration::from_secs(5);
 
-/// Codes of `TOperationState`.
-const RUNNING: i32 = 1;
-const FINISHED: i32 = 2;
-const CANCELED: i32 = 3;
-const ERROR: i32 = 5;
-const TIMED_OUT: i32 = 8;
-
 /// A response with the handle of a statement. It names the session too, because a restore can give the number of a
 /// statement to another one. `kind` is a `TOperationType`.
 fn with_handle(session: &Session, job: JobId, kind: i32) -> Fields {
     let guid = Uuid::from_u64_pair(session.handle.as_u64_pair().0, job.0);
-    let identifier = Fields::new().bytes(1, guid).bytes(2, session.handle);
+    let identifier = Fields::new()
+        .bytes(THandleIdentifier::GUID, guid)
+        .bytes(THandleIdentifier::SECRET, session.handle);
     Fields::new().nested(
-        2,
+        Response::OPERATION_HANDLE,
         &Fields::new()
-            .nested(1, &identifier)
-            .int(2, kind)
-            .flag(3, true),
+            .nested(Handle::ID, &identifier)
+            .int(TOperationHandle::OPERATION_TYPE, kind)
+            .flag(TOperationHandle::HAS_RESULT_SET, true),
     )
 }
 
 /// The statement that a call is about, as this node knows it. Hive JDBC 2.3 polls for each row, so this rarely asks the leader.
 pub(crate) async fn find(call: &Call<'_>) -> Result<(Session, StatementSnapshot), ServiceError> {
     let session = Session::of(call).await?;
-    let guid = call
-        .request
-        .field(1)
-        .field(1)
-        .field(1)
-        .bytes()
-        .unwrap_or_default();
-    let job = JobId(
-        Uuid::from_slice(guid)
-            .map_err(|_| invalid_request("it has no handle"))?
-            .as_u64_pair()
-            .1,
-    );
+    let job = JobId(call.handle(THandleIdentifier::GUID)?.as_u64_pair().1);
     let is_known = call.service.local_statement(job, None).is_ok();
     let caller = session.caller.clone().with_stale_reads(is_known);
     let statement = call
@@ -69,20 +57,20 @@ pub(crate) async fn find(call: &Call<'_>) -> Result<(Session, StatementSnapshot)
 
 pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
     let session = Session::of(call).await?;
-    let mut overlay = settings::entries(call.request.field(3))?;
+    let mut overlay = settings::entries(call.request.field(TExecuteStatementReq::CONF_OVERLAY))?;
     let command = overlay
         .iter()
         .find_map(|(key, value)| command_of_kyuubi(key, value));
     overlay.retain(|(key, value)| command_of_kyuubi(key, value).is_none());
     let text = call
         .request
-        .field(2)
+        .field(TExecuteStatementReq::STATEMENT)
         .text()
         .ok_or_else(|| invalid_request("it has no statement in UTF-8"))?;
     let request = SubmitRequest {
         timeout_seconds: call
             .request
-            .field(5)
+            .field(TExecuteStatementReq::QUERY_TIMEOUT)
             .number()
             .filter(|it| *it > 0)
             .map(|it| it as f64),
@@ -91,13 +79,17 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
     let statement = session.submit(call, request, &overlay).await?;
     if call
         .request
-        .field(4)
+        .field(TExecuteStatementReq::RUN_ASYNC)
         .number()
         .is_none_or(|runs_async| runs_async == 0)
     {
         until_succeeded(call.service, statement.job()).await?;
     }
-    Ok(with_handle(&session, statement.job(), 0))
+    Ok(with_handle(
+        &session,
+        statement.job(),
+        TOperationType::EXECUTE_STATEMENT,
+    ))
 }
 
 /// Kyuubi's JDBC driver sends these commands as settings.
@@ -114,7 +106,7 @@ fn command_of_kyuubi(key: &str, value: &str) -> Option<String> {
 /// The id under which the history has the statement.
 pub(crate) async fn query_id(call: &Call<'_>) -> Result<Fields, Failure> {
     let (_, statement) = find(call).await?;
-    Ok(Fields::new().bytes(1, statement.job().to_string()))
+    Ok(Fields::new().bytes(TGetQueryIdResp::QUERY_ID, statement.job().to_string()))
 }
 
 /// Answers a metadata call with a statement for Libra's plug-in: see `listing` in `proto/plugin`. Clients read its rows without a poll.
@@ -123,12 +115,19 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
     let text = |id| call.request.field(id).text();
     let types: Vec<_> = call
         .request
-        .field(5)
+        .field(TGetTablesReq::TABLE_TYPES)
         .items()
         .iter()
         .filter_map(Value::text)
         .collect();
-    let listing = json!({"what": what, "catalog": text(2), "schema": text(3), "name": text(4), "column": text(5), "types": types});
+    let listing = json!({
+        "what": what,
+        "catalog": text(MetadataRequest::CATALOG_NAME),
+        "schema": text(MetadataRequest::SCHEMA_NAME),
+        "name": text(MetadataRequest::OBJECT_NAME),
+        "column": text(TGetColumnsReq::COLUMN_NAME),
+        "types": types,
+    });
     let request = SubmitRequest {
         description: Some(format!("Thrift: a client lists {what}")),
         ..SubmitRequest::sql(format!("SHOW JDBC METADATA {listing}"))
@@ -167,24 +166,35 @@ pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
         .as_ref()
         .is_some_and(|it| it.error_class == ErrorClass::Timeout.name());
     let state = match record.state() {
-        StatementState::Cancelled => CANCELED,
+        StatementState::Cancelled => TOperationState::CANCELED,
         // Only clients that set a time limit know this state.
-        StatementState::Failed if has_timed_out && record.timeout_ms != 0 => TIMED_OUT,
-        StatementState::Failed => ERROR,
-        _ if statement.is_readable() => FINISHED,
+        StatementState::Failed if has_timed_out && record.timeout_ms != 0 => {
+            TOperationState::TIMEDOUT
+        }
+        StatementState::Failed => TOperationState::ERROR,
+        _ if statement.is_readable() => TOperationState::FINISHED,
         // Also while it is queued: the usual loop of PyHive ends at `PENDING`, and closing the cursor then cancels it.
-        _ => RUNNING,
+        _ => TOperationState::RUNNING,
     };
     let response = Fields::new()
-        .int(2, state)
-        .long(7, record.submitted_at_ms)
-        .long(8, record.completed_at_ms)
-        .flag(9, true);
+        .int(TGetOperationStatusResp::OPERATION_STATE, state)
+        .long(
+            TGetOperationStatusResp::OPERATION_STARTED,
+            record.submitted_at_ms,
+        )
+        .long(
+            TGetOperationStatusResp::OPERATION_COMPLETED,
+            record.completed_at_ms,
+        )
+        .flag(TGetOperationStatusResp::HAS_RESULT_SET, true);
     if record.error.is_none() {
         return Ok(response);
     }
     let (sql_state, message) = Failure::Statement(statement.record).describe();
-    Ok(response.bytes(3, sql_state).int(4, 0).bytes(5, message))
+    Ok(response
+        .bytes(TGetOperationStatusResp::SQL_STATE, sql_state)
+        .int(TGetOperationStatusResp::ERROR_CODE, 0)
+        .bytes(TGetOperationStatusResp::ERROR_MESSAGE, message))
 }
 
 /// Cancels the statement if it still runs, and frees what this node has for it.

@@ -16,13 +16,17 @@ use libra_service::{
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::call::{Call, Failure, LEADER_WAIT, Sender, invalid_request};
+use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, Sender, invalid_request};
 use crate::codec::{Fields, Value, frame, kind};
+use crate::hive::{
+    Handle, TGetInfoReq, TGetInfoResp, TGetInfoType, TGetInfoValue, THandleIdentifier,
+    TOpenSessionReq, TOpenSessionResp, TProtocolVersion,
+};
 use crate::settings::{self, FETCH_SIZE, Opening};
 
-/// V6 and V10 on the wire. V6 is the first version with rows in columns.
-const OLDEST_VERSION: i32 = 5;
-const NEWEST_VERSION: i32 = 9;
+/// The first version with rows in columns.
+const OLDEST_VERSION: i32 = TProtocolVersion::V6;
+const NEWEST_VERSION: i32 = TProtocolVersion::V10;
 /// The session of a binary connection stays for this long after it, because some clients connect again.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// Longer than any statement.
@@ -56,7 +60,8 @@ impl Session {
 
     /// The live session of a call. The handle of a session and that of an operation both have its UUID as their secret.
     pub(crate) async fn of(call: &Call<'_>) -> Result<Self, ServiceError> {
-        let session = Self::find(call.service, &call.caller, handle_of(call)?).await?;
+        let handle = call.handle(THandleIdentifier::SECRET)?;
+        let session = Self::find(call.service, &call.caller, handle).await?;
         call.continue_as(&session.caller)?;
         if !session.record.state().is_live() {
             let message = format!("session `{}` has ended: connect again", session.id);
@@ -150,17 +155,6 @@ pub(crate) async fn until_succeeded(
     Ok(statement)
 }
 
-fn handle_of(call: &Call<'_>) -> Result<Uuid, ServiceError> {
-    let secret = call
-        .request
-        .field(1)
-        .field(1)
-        .field(2)
-        .bytes()
-        .unwrap_or_default();
-    Uuid::from_slice(secret).map_err(|_| invalid_request("it has no handle"))
-}
-
 fn remember(sender: &Sender, handle: Uuid, caller: &Caller) {
     if let Some(sessions) = &sender.sessions {
         sessions.lock().insert(handle, caller.clone());
@@ -169,7 +163,10 @@ fn remember(sender: &Sender, handle: Uuid, caller: &Caller) {
 
 /// The answer to the version that an `OpenSession` asks for. PyHive accepts only its own.
 pub(crate) fn protocol_version(request: &Value<'_>) -> i32 {
-    let asked = request.field(1).number().and_then(|it| it.try_into().ok());
+    let asked = request
+        .field(TOpenSessionReq::CLIENT_PROTOCOL)
+        .number()
+        .and_then(|it| it.try_into().ok());
     asked.unwrap_or(NEWEST_VERSION).min(NEWEST_VERSION)
 }
 
@@ -183,7 +180,7 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         )
         .into());
     }
-    let opening = Opening::of(call.request.field(4))?;
+    let opening = Opening::of(call.request.field(TOpenSessionReq::CONFIGURATION))?;
     let claimed = call
         .sender
         .claimed_user()
@@ -226,13 +223,18 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         service.close_session(&caller, &session.id).await?;
         return Err(failure);
     }
-    let identifier = Fields::new().bytes(1, handle).bytes(2, handle);
+    let identifier = Fields::new()
+        .bytes(THandleIdentifier::GUID, handle)
+        .bytes(THandleIdentifier::SECRET, handle);
     let fetch_size = opening.fetch_size.unwrap_or("1000");
     let response = Fields::new()
-        .int(2, version)
-        .nested(3, &Fields::new().nested(1, &identifier));
+        .int(TOpenSessionResp::SERVER_PROTOCOL_VERSION, version)
+        .nested(
+            TOpenSessionResp::SESSION_HANDLE,
+            &Fields::new().nested(Handle::ID, &identifier),
+        );
     Ok(response.map(
-        4,
+        TOpenSessionResp::CONFIGURATION,
         kind::BINARY,
         &[(FETCH_SIZE, frame(fetch_size.as_bytes()))],
     ))
@@ -263,7 +265,8 @@ async fn use_schema(
 }
 
 pub(crate) async fn close(call: &Call<'_>) -> Result<Fields, Failure> {
-    let session = Session::find(call.service, &call.caller, handle_of(call)?).await?;
+    let handle = call.handle(THandleIdentifier::SECRET)?;
+    let session = Session::find(call.service, &call.caller, handle).await?;
     call.service
         .close_session(&session.caller, &session.id)
         .await?;
@@ -282,17 +285,27 @@ pub(crate) async fn check(call: &Call<'_>) -> Result<Fields, Failure> {
 /// Name and version are Spark's, because ODBC drivers choose their dialect by them.
 pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
     let session = Session::of(call).await?;
-    let value = match call.request.field(2).number().unwrap_or_default() {
-        13 | 17 => Fields::new().bytes(1, "Spark SQL"),
-        18 => Fields::new().bytes(
-            1,
+    let value = match call
+        .request
+        .field(TGetInfoReq::INFO_TYPE)
+        .number()
+        .unwrap_or_default()
+    {
+        TGetInfoType::SERVER_NAME | TGetInfoType::DBMS_NAME => {
+            Fields::new().bytes(TGetInfoValue::STRING_VALUE, "Spark SQL")
+        }
+        TGetInfoType::DBMS_VER => Fields::new().bytes(
+            TGetInfoValue::STRING_VALUE,
             call.service
                 .spark_version(&session.caller, &session.id)
                 .await?,
         ),
-        // The longest names of columns, schemas and tables.
-        30 | 32 | 35 => Fields::new().long(6, 128),
-        10_006 => Fields::new().bytes(1, KEYWORDS.replace(' ', ",")),
+        TGetInfoType::MAX_COLUMN_NAME_LEN
+        | TGetInfoType::MAX_SCHEMA_NAME_LEN
+        | TGetInfoType::MAX_TABLE_NAME_LEN => Fields::new().long(TGetInfoValue::LEN_VALUE, 128),
+        TGetInfoType::ODBC_KEYWORDS => {
+            Fields::new().bytes(TGetInfoValue::STRING_VALUE, KEYWORDS.replace(' ', ","))
+        }
         other => {
             return Err(ServiceError::invalid(
                 "infoType",
@@ -302,7 +315,7 @@ pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
             .into());
         }
     };
-    Ok(Fields::new().nested(2, &value))
+    Ok(Fields::new().nested(TGetInfoResp::INFO_VALUE, &value))
 }
 
 /// Closes the sessions of a binary connection that has ended, unless the client goes on with them elsewhere. Their
