@@ -38,4 +38,4 @@ mod timer;
 
 pub use dial::Dial;
 pub use registry_clock::ClockEstimate;
-pub use timer::every;
+pub use timer::{LeaderRounds, Round, every};

@@ -7,6 +7,7 @@ use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt as _;
 use futures::future::lazy;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::failpoint;
 
@@ -30,4 +31,12 @@ pub fn exit_on_panic<T>(
             std::process::exit(EXIT_PANIC)
         })
     })
+}
+
+/// Starts a task under [`exit_on_panic`]. The task ends when its handle is dropped.
+pub fn spawn_task(
+    name: &'static str,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(tokio::spawn(exit_on_panic(name, task)))
 }

@@ -5,7 +5,7 @@ use ractor::{ActorRef, Message};
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::panic_exit::exit_on_panic;
+use crate::panic_exit::spawn_task;
 use crate::ports::{Feed, RegistryPort};
 
 /// Dropping this value tells the pump that the actor has handled the batch.
@@ -23,7 +23,7 @@ pub(crate) fn start<M: Message>(
     wrap: fn(Feed, Handled) -> M,
 ) -> AbortOnDrop {
     let (mut feed, to) = (registry.subscribe(), to.clone());
-    let task = tokio::spawn(exit_on_panic("actor-feed", async move {
+    spawn_task("actor-feed", async move {
         let mut item = Feed::Lagged;
         loop {
             let closed = item == Feed::Closed;
@@ -35,6 +35,5 @@ pub(crate) fn start<M: Message>(
             let _ = done.await;
             item = feed.next().await;
         }
-    }));
-    AbortOnDrop::new(task)
+    })
 }

@@ -13,7 +13,7 @@ use crate::background::Background;
 use crate::children::{Child, Children};
 use crate::leader::LeaderHandle;
 use crate::lease::{self, DetectorHandle, Lease};
-use crate::panic_exit::exit_on_panic;
+use crate::panic_exit::spawn_task;
 use crate::ports::RegistryPort;
 use crate::pump::AbortOnDrop;
 use crate::reaper::reap;
@@ -159,7 +159,7 @@ impl Actor for Root {
 /// change.
 fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> AbortOnDrop {
     let (mut leadership, me) = (registry.leadership(), me.clone());
-    let task = tokio::spawn(exit_on_panic("leadership", async move {
+    spawn_task("leadership", async move {
         loop {
             let term = *leadership.borrow_and_update();
             if me.cast(Message::Leadership(term)).is_err() {
@@ -171,8 +171,7 @@ fn follow_leadership(registry: &dyn RegistryPort, me: &ActorRef<Message>) -> Abo
                 return;
             }
         }
-    }));
-    AbortOnDrop::new(task)
+    })
 }
 
 /// The main actors of a node. A node without leases needs neither the lease renewer nor the failure detector.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_actors::LeaderRounds;
 use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::ports::RegistryPort as _;
 use libra_launch::DriverState;
@@ -93,21 +94,14 @@ impl Watched {
 impl Controller {
     async fn watch(&mut self) {
         let mut changes = self.launches.service.batch_changes();
-        let leadership = self.launches.registry.leadership();
-        let mut clock = libra_actors::every(INTERVAL);
+        let mut rounds = LeaderRounds::new(self.launches.registry.leadership(), INTERVAL);
         loop {
-            let is_tick = tokio::select! {
-                _ = clock.tick() => true,
-                changed = changes.changed() => match changed {
-                    Ok(()) => false,
-                    Err(_closed) => return std::future::pending().await,
-                },
-            };
-            if leadership.borrow().is_none() {
+            let reset = || {
                 self.leads_since = None;
                 self.drivers.clear();
-                continue;
-            }
+            };
+            // The channel stays open, because this task holds the service.
+            let round = rounds.next_or(changes.changed(), reset).await;
             if self.leads_since.is_none() {
                 self.leads_since = Some(Instant::now());
                 let launcher = Arc::clone(&self.launches.launcher);
@@ -116,10 +110,10 @@ impl Controller {
             self.clean_up();
             self.ask_for_machines().await;
             self.launch_next();
-            if is_tick {
-                self.look().await;
-            } else {
+            if round.is_early {
                 sleep(LAUNCH_INTERVAL).await;
+            } else {
+                self.look().await;
             }
         }
     }

@@ -37,6 +37,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use libra_actors::panic_exit::spawn_task;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -254,10 +255,7 @@ impl BackgroundService {
             batch_reports: Mutex::default(),
             spark_operations: SparkOperations::default(),
             checkups: cluster::checkup::Checkups::default(),
-            _forwarding: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
-                "change-feed",
-                forwarding,
-            ))),
+            _forwarding: spawn_task("change-feed", forwarding),
         };
         let inner = Arc::new(inner);
         Self(Service { inner })

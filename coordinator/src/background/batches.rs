@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_proto::registry::put_copies::Of;
 use libra_proto::registry::{
@@ -42,14 +43,10 @@ pub(crate) async fn run(
     results: ResultStore,
     history: History,
 ) {
-    let leadership = registry.leadership();
-    let mut clock = libra_actors::every(CHECK_INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), CHECK_INTERVAL);
     let mut swept = Instant::now();
     loop {
-        clock.tick().await;
-        let Some(term) = *leadership.borrow() else {
-            continue;
-        };
+        let term = rounds.next().await;
         let now_ms = registry.now_ms();
         let overdue = registry.view(|registry| registry.overdue_batches(now_ms, MAX_CHANGED));
         if !overdue.is_empty() {

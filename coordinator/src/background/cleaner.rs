@@ -11,7 +11,7 @@ use libra_storage::ResultStore;
 const CLEANING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Deletes old files again and again. Never returns.
-pub(super) async fn run(registry: RaftRegistry, results: ResultStore) {
+pub(crate) async fn run(registry: RaftRegistry, results: ResultStore) {
     let mut clock = libra_actors::every(CLEANING_INTERVAL);
     loop {
         clock.tick().await;

@@ -8,7 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::LeaderRounds;
+use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
 use libra_proto::registry::LockOwner;
@@ -27,24 +28,25 @@ type Server = (String, String);
 /// When this leader first saw the sequence number of each process. The clock of the registry could jump.
 type HeardAt = BTreeMap<(String, u64), Instant>;
 
+/// What this node keeps while it leads.
+#[derive(Default)]
+struct Leader {
+    tasks: BTreeMap<Server, AbortOnDropHandle<()>>,
+    heard_at: HeardAt,
+}
+
 /// Answers requests, and frees the locks of lost owners. Never returns.
 pub(crate) async fn run(
     registry: RaftRegistry,
     service: BackgroundService,
     options: ClientOptions,
 ) {
-    let mut leadership = registry.leadership();
-    let mut tasks: BTreeMap<Server, AbortOnDropHandle<()>> = BTreeMap::new();
-    let mut heard_at = HeardAt::new();
-    let mut clock = libra_actors::every(INTERVAL);
+    let mut leader = Leader::default();
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
-        tokio::select! {
-            _ = clock.tick() => {}
-            Ok(()) = leadership.changed() => heard_at.clear(),
-        }
-        let is_leader = leadership.borrow().is_some();
-        let id = service.view(|it| it.registry_id().map(str::to_owned));
-        let Some(id) = id.filter(|_| is_leader) else {
+        rounds.next_with(&mut leader).await;
+        let Leader { tasks, heard_at } = &mut leader;
+        let Some(id) = service.view(|it| it.registry_id().map(str::to_owned)) else {
             tasks.clear();
             continue;
         };
@@ -53,11 +55,11 @@ pub(crate) async fn run(
         for server in servers {
             tasks.entry(server).or_insert_with_key(|server| {
                 let task = answer(service.clone(), server.clone(), id.clone(), options);
-                AbortOnDropHandle::new(tokio::spawn(exit_on_panic("lock-requests", task)))
+                spawn_task("lock-requests", task)
             });
         }
         // Without a quorum nobody can renew a lock, so that time does not count.
-        heard_at = free_lost_owners(&service, &heard_at)
+        *heard_at = free_lost_owners(&service, heard_at)
             .await
             .unwrap_or_default();
     }

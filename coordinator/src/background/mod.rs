@@ -1,4 +1,4 @@
-//! Background tasks of a node.
+//! Background tasks of a node. `run::tasks` starts them.
 //!
 //! - `cleaner`: deletes old result files. `repair`: replaces lost copies of results.
 //! - `batches`: time limits, retention and files of batches.
@@ -14,22 +14,22 @@
 //! **Invariant:** a node never goes on without one of these tasks. If a task panics or returns, the process ends, and
 //! its parent process starts it again.
 
-mod batches;
-mod cleaner;
-mod cut_off;
+pub(crate) mod batches;
+pub(crate) mod cleaner;
+pub(crate) mod cut_off;
 mod event_log;
-mod first_token;
-mod leader_note;
-mod locks;
+pub(crate) mod first_token;
+pub(crate) mod leader_note;
+pub(crate) mod locks;
 mod probes;
-mod read_limits;
-mod released_uploads;
-mod repair;
-mod rights;
-mod scaling;
-mod session_moves;
-mod session_state;
-mod usage;
+pub(crate) mod read_limits;
+pub(crate) mod released_uploads;
+pub(crate) mod repair;
+pub(crate) mod rights;
+pub(crate) mod scaling;
+pub(crate) mod session_moves;
+pub(crate) mod session_state;
+pub(crate) mod usage;
 
 use std::time::Duration;
 
@@ -38,28 +38,14 @@ use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{RelocateSession, command};
 use libra_service::{BackgroundService, RaftRegistry};
-use libra_storage::ResultStore;
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
 use crate::bootstrap;
 
-pub(crate) use batches::clean as clean_batch_files;
-pub(crate) use batches::run as keep_batches;
-pub(crate) use cut_off::run as cut_off;
 pub(crate) use event_log::EventLog;
-pub(crate) use first_token::run as first_token;
-pub(crate) use leader_note::run as note_leadership;
-pub(crate) use locks::run as locks;
 pub use probes::PortProbe;
 pub(crate) use probes::Probes;
-pub(crate) use read_limits::run as read_limits;
-pub(crate) use released_uploads::run as delete_uploads;
-pub(crate) use repair::run as repair;
-pub(crate) use rights::run as rights;
-pub(crate) use scaling::run as scale;
-pub(crate) use session_moves::run as move_sessions;
-pub(crate) use usage::run as record_usage;
 
 /// How often the state of the shared session is checked.
 const SHARED_SESSION_INTERVAL: Duration = Duration::from_secs(2);
@@ -91,19 +77,8 @@ impl BackgroundTasks {
     }
 }
 
-pub(crate) fn start(
-    service: BackgroundService,
-    registry: RaftRegistry,
-    results: ResultStore,
-) -> BackgroundTasks {
-    let mut tasks = BackgroundTasks::default();
-    tasks.spawn("result-cleaner", cleaner::run(registry.clone(), results));
-    tasks.spawn("shared-session", keep_shared_session(registry, service));
-    tasks
-}
-
 /// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
-async fn keep_shared_session(registry: RaftRegistry, service: BackgroundService) {
+pub(crate) async fn keep_shared_session(registry: RaftRegistry, service: BackgroundService) {
     let mut clock = libra_actors::every(SHARED_SESSION_INTERVAL);
     loop {
         clock.tick().await;

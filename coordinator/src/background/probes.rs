@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use libra_actors::Dial;
-use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::panic_exit::spawn_task;
 use libra_actors::spark::{Client, ClientOptions, Endpoint};
 use libra_config::Config;
 use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
@@ -59,14 +59,14 @@ impl Probes {
             endpoints: endpoints.clone(),
         };
         let ports = probe_ports(endpoints.clone(), port_probe);
-        let ports = tokio::spawn(exit_on_panic("port-probe", ports));
+        let ports = spawn_task("port-probe", ports);
         let metastore = Arc::new(MetastoreProbe::default());
         let contexts = check_contexts(endpoints.clone(), dial, Arc::clone(&metastore));
-        let contexts = tokio::spawn(exit_on_panic("spark-probe", contexts));
+        let contexts = spawn_task("spark-probe", contexts);
         Self {
             health: vec![Arc::new(spark), Arc::new(disk), metastore],
             endpoints,
-            _tasks: [ports, contexts].map(AbortOnDropHandle::new),
+            _tasks: [ports, contexts],
         }
     }
 

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use libra_actors::LeaderRounds;
 use libra_actors::ports::RegistryPort as _;
 use libra_proto::registry::{BytesRead, TimeOut, command};
 use libra_raft::registry::Registry;
@@ -14,13 +15,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Checks the running statements again and again. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
-    let leadership = registry.leadership();
-    let mut clock = libra_actors::every(CHECK_INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), CHECK_INTERVAL);
     loop {
-        clock.tick().await;
-        let Some(term) = *leadership.borrow() else {
-            continue;
-        };
+        let term = rounds.next().await;
         let reads = over_limit(&registry, &service);
         if !reads.is_empty() {
             let time_out = TimeOut {

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_actors::spark::{Client, ClientOptions};
 use libra_proto::registry::{Done, TakeUploads, applied, command};
@@ -25,14 +26,12 @@ pub(crate) async fn run(
     service: BackgroundService,
     options: ClientOptions,
 ) {
-    let leadership = registry.leadership();
-    let mut clock = libra_actors::every(INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
-        clock.tick().await;
-        let next = registry
-            .view(next_uploads)
-            .filter(|_| leadership.borrow().is_some());
-        let Some((server, take)) = next else { continue };
+        rounds.next().await;
+        let Some((server, take)) = registry.view(next_uploads) else {
+            continue;
+        };
         let endpoint = service.options().endpoints.find(&server).ok();
         if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok())
             && let Err(error) = delete(&registry, &client, take).await

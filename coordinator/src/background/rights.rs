@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::LeaderRounds;
+use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::{Client, ClientOptions};
 use libra_service::{BackgroundService, RaftRegistry};
@@ -31,25 +32,18 @@ pub(crate) async fn run(
     service: BackgroundService,
     options: ClientOptions,
 ) {
-    let leadership = registry.leadership();
     let mut servers: BTreeMap<String, Server> = BTreeMap::new();
-    let mut clock = libra_actors::every(INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
-        let now = clock.tick().await;
-        if leadership.borrow().is_none() {
-            servers.clear();
-            continue;
-        }
+        rounds.next_with(&mut servers).await;
+        let now = Instant::now();
         let busy: Vec<String> =
             registry.view(|registry| registry.busy_endpoints().map(str::to_owned).collect());
         for name in busy {
             let server = servers.entry(name).or_insert_with_key(|name| {
                 let task = answer_requests(service.clone(), name.clone(), options);
                 Server {
-                    _task: AbortOnDropHandle::new(tokio::spawn(exit_on_panic(
-                        "grant-requests",
-                        task,
-                    ))),
+                    _task: spawn_task("grant-requests", task),
                     busy_at: now,
                 }
             });

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_proto::registry::{PlaceSession, ScaleServerGroup, ServerAction, ServerRecord, command};
 use libra_proto::types::JobId;
@@ -31,14 +32,11 @@ struct Leader {
 
 /// Never returns.
 pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
-    let leadership = registry.leadership();
     let mut leader: Option<Leader> = None;
-    let mut clock = libra_actors::every(INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
-        let now = clock.tick().await;
-        let Some(term) = *leadership.borrow() else {
-            continue;
-        };
+        let term = rounds.next().await;
+        let now = Instant::now();
         leader.take_if(|it| it.term != term);
         let leader = leader.get_or_insert_with(|| Leader {
             term,

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use libra_actors::panic_exit::spawn_task;
 use libra_actors::ports::{Proposed, RegistryPort, SessionView};
 use libra_actors::spark::{
     Client, ClientOptions, MAX_OPERATION_START_TIME, OperationState, SparkErrorKind, SparkSession,
@@ -21,15 +22,14 @@ use libra_proto::sql::may_change_session;
 use libra_proto::types::{JobId, SessionId, parked_endpoint};
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, Endpoints, GroupLoad, RaftRegistry, can_move_while_busy, exit_on_panic,
-    reasons_to_stay,
+    BackgroundService, Endpoints, GroupLoad, RaftRegistry, can_move_while_busy, reasons_to_stay,
 };
 use libra_storage::live::LiveStatuses;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::session_state::{record_change, watch_caches};
+use super::session_state::record_change;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a server must refuse connections before its sessions continue elsewhere.
@@ -50,12 +50,6 @@ pub(crate) async fn run(
     live: LiveStatuses,
     options: ClientOptions,
 ) {
-    let caches = watch_caches(
-        registry.clone(),
-        service.options().endpoints.clone(),
-        options,
-    );
-    let _caches = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("session-caches", caches)));
     let mut servers = Servers {
         registry,
         endpoints: service.options().endpoints.clone(),
@@ -272,7 +266,7 @@ impl Servers {
             let limit = Duration::from_millis(GroupLoad::ARRIVAL_TIMEOUT_MS);
             let _ = timeout(limit, handover.until_restored(&id)).await;
         };
-        let task = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("session-move", leave)));
+        let task = spawn_task("session-move", leave);
         Some(Move { from, to, task })
     }
 

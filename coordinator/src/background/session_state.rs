@@ -14,7 +14,7 @@ const CACHE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Records the end of the caches of this node's sessions. A cache can end without a statement of its session: another
 /// user clears it, or it stays behind in a move. Never returns.
-pub(super) async fn watch_caches(
+pub(crate) async fn watch_caches(
     registry: RaftRegistry,
     endpoints: Endpoints,
     options: ClientOptions,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort as _};
 use libra_proto::registry::{RecordUsage, StatementRecord, StatementUsage, Usage, command};
 use libra_proto::types::JobId;
@@ -23,15 +24,10 @@ const MAX_BATCH: usize = 5_000;
 
 /// Records usage again and again. Never returns.
 pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
-    let leadership = registry.leadership();
-    let mut clock = libra_actors::every(INTERVAL);
+    let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     let mut open = OpenStatements::default();
     loop {
-        clock.tick().await;
-        let Some(term) = *leadership.borrow() else {
-            open = OpenStatements::default();
-            continue;
-        };
+        let term = rounds.next_with(&mut open).await;
         let now_ms = registry.now_ms();
         let from = open.next(now_ms);
         open.add(registry.view(|registry| registry.ended_from(from, usize::MAX)));

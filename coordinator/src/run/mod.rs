@@ -2,7 +2,7 @@
 //!
 //! - [`Environment`]: the coordinator's listeners and its connections to other processes.
 //! - `options`: the options of each part, from the configuration. `parts`: creates the parts.
-//! - `open_files`: how many connections the process can have.
+//! - `open_files`: how many connections the process can have. `tasks`: the list of background tasks.
 //! - `takeover`: locks the data directory, which an earlier process of the node may still use.
 //! - `start`: brings the node into its cluster. `leave`: hands over its sessions at shutdown.
 
@@ -13,19 +13,19 @@ mod options;
 mod parts;
 mod start;
 mod takeover;
+mod tasks;
 
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::panic_exit::spawn_task;
 use libra_actors::spark::{ClientError, EndpointError};
 use libra_config::{Config, Port, data_folder};
 use libra_front::Front;
 use libra_raft::FormError;
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::bootstrap::BootstrapError;
 use crate::grpc;
@@ -222,14 +222,14 @@ async fn serve(
     // see which nodes it reaches.
     let contacts = parts.leases.contacts().clone();
     let relay = peer::relay(parts.peers.clone(), parts.live.clone(), contacts);
-    let _relay = AbortOnDropHandle::new(tokio::spawn(exit_on_panic("progress-relay", relay)));
+    let _relay = spawn_task("progress-relay", relay);
     let mut outcome = Ok(());
     let mut running = None;
     if Start::new(config, raft, &parts)
         .run_until(shutdown.as_mut())
         .await?
     {
-        let mut tasks = parts.start_background_tasks(event_log, to_spark);
+        let mut tasks = tasks::start(&parts, event_log, to_spark);
         let mut actors = parts.start_actors(config, conf, to_spark, threads).await?;
         // An error is impossible: the actors are started once.
         let _ = lease.set(actors.lease());

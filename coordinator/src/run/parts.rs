@@ -12,7 +12,7 @@ use libra_front::Front;
 use libra_launch::Launcher;
 use libra_raft::{Handle, Node};
 use libra_service::{BackgroundService, Endpoints, NodeIdentity, ProcessInfo, RaftRegistry};
-use libra_storage::history::{self, History};
+use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
 use libra_storage::peer::{PeerIdentity, PeerOptions, Peers};
 use libra_storage::{PeerService, ResultStore, Threads};
@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Environment, RunError, options};
 use crate::adapters::{RegisteredNodes, RenewalContext};
-use crate::background::{self, BackgroundTasks, EventLog, PortProbe, Probes};
-use crate::checkups::{CheckupService, ask_nodes};
+use crate::background::{PortProbe, Probes};
+use crate::checkups::CheckupService;
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
@@ -37,11 +37,11 @@ pub(super) struct Parts {
     pub(super) leases: NodeLeases,
     pub(super) live: LiveStatuses,
     pub(super) results: ResultStore,
-    history: History,
+    pub(super) history: History,
     peer_identity: PeerIdentity,
     spark: Arc<SparkMetrics>,
-    launcher: Arc<dyn Launcher>,
-    port_probe: PortProbe,
+    pub(super) launcher: Arc<dyn Launcher>,
+    pub(super) port_probe: PortProbe,
 }
 
 impl Parts {
@@ -154,128 +154,6 @@ impl Parts {
             service: self.service.for_ports(),
             requires_node_certificates: tls.node_ca.is_some() && !tls.optional,
         }
-    }
-
-    /// Starts the background tasks.
-    pub(super) fn start_background_tasks(
-        &self,
-        event_log: EventLog,
-        dial: Dial,
-    ) -> BackgroundTasks {
-        let client = ClientOptions {
-            dial,
-            ..ClientOptions::default()
-        };
-        let (registry, results) = (self.registry.clone(), self.results.clone());
-        let batch_results = results.clone();
-        let metrics = results.metrics().clone();
-        let mut tasks = background::start(self.service.clone(), registry.clone(), results);
-        tasks.spawn("event-log", event_log.run());
-        let (raft, history) = (self.raft.clone(), self.history.clone());
-        tasks.spawn("history", history::record(raft.clone(), history.clone()));
-        tasks.spawn(
-            "usage-history",
-            history::record_usage(raft.clone(), history.clone()),
-        );
-        tasks.spawn(
-            "batch-history",
-            history::record_batches(raft.clone(), history.clone()),
-        );
-        tasks.spawn(
-            "batch-limits",
-            background::keep_batches(
-                registry.clone(),
-                self.service.clone(),
-                batch_results.clone(),
-                history.clone(),
-            ),
-        );
-        tasks.spawn(
-            "batch-files",
-            background::clean_batch_files(
-                registry.clone(),
-                self.service.clone(),
-                batch_results,
-                history.clone(),
-            ),
-        );
-        let (service, peers) = (self.service.clone(), self.peers.clone());
-        let settings = service.effective_config().clone();
-        tasks.spawn(
-            "history-exchange",
-            history::exchange(settings, move || service.now_ms(), raft, history, peers),
-        );
-        let peers = self.peers.clone();
-        tasks.spawn(
-            "checkups",
-            self.service
-                .clone()
-                .run_checkups(move || ask_nodes(peers.clone())),
-        );
-        tasks.spawn("leader-note", background::note_leadership(registry.clone()));
-        tasks.spawn(
-            "result-repair",
-            background::repair(registry.clone(), self.peers.clone(), metrics),
-        );
-        tasks.spawn(
-            "read-limits",
-            background::read_limits(registry.clone(), self.service.clone()),
-        );
-        tasks.spawn(
-            "usage",
-            background::record_usage(registry.clone(), self.service.clone()),
-        );
-        tasks.spawn("last-uses", self.service.clone().record_uses());
-        tasks.spawn(
-            "first-token",
-            background::first_token(self.service.clone(), registry.clone()),
-        );
-        let endpoints = self.service.options().endpoints.clone();
-        tasks.spawn(
-            "cut-off",
-            background::cut_off(registry.clone(), self.leases.clone(), endpoints),
-        );
-        tasks.spawn(
-            "session-moves",
-            background::move_sessions(
-                registry.clone(),
-                self.service.clone(),
-                self.live.clone(),
-                client,
-            ),
-        );
-        tasks.spawn(
-            "scaling",
-            background::scale(registry.clone(), self.service.clone()),
-        );
-        tasks.spawn(
-            "released-uploads",
-            background::delete_uploads(registry.clone(), self.service.clone(), client),
-        );
-        tasks.spawn("profiles", self.service.clone().keep_profiles(client));
-        tasks.spawn(
-            "grants",
-            background::rights(registry.clone(), self.service.clone(), client),
-        );
-        tasks.spawn(
-            "locks",
-            background::locks(registry.clone(), self.service.clone(), client),
-        );
-        tasks.spawn(
-            "spark-operations",
-            self.service.clone().watch_spark_operations(client),
-        );
-        let (service, identity) = (self.service.clone(), self.identity.clone());
-        tasks.spawn(
-            "batches",
-            libra_batches::run(service.clone(), registry.clone(), identity.clone()),
-        );
-        let (launcher, probe) = (Arc::clone(&self.launcher), self.port_probe);
-        tasks.spawn(
-            "applications",
-            libra_servers::run(service, registry, identity, client, launcher, probe),
-        );
-        tasks
     }
 
     pub(super) async fn start_actors(

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use libra_actors::panic_exit::exit_on_panic;
+use libra_actors::panic_exit::spawn_task;
 use libra_proto::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
@@ -43,7 +43,7 @@ pub async fn relay(peers: Peers, live: LiveStatuses, contacts: Contacts) {
             watched.entry(node).or_insert_with(|| {
                 contacts.listen(node);
                 let watching = watch(peers.clone(), live.clone(), contacts.clone(), node);
-                AbortOnDropHandle::new(tokio::spawn(exit_on_panic("progress-of-node", watching)))
+                spawn_task("progress-of-node", watching)
             });
         }
     }
