@@ -44,8 +44,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use audit::check_audit_file;
 use audit::refusals::Refusals;
+pub use audit::{check_audit_file, describe_change};
 pub use auth::authentication::Credentials;
 pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;

@@ -1,7 +1,7 @@
 //! Writes log lines and counters for the registry's stream of events.
 //!
 //! The owner of a session logs events of the session and its statements. The leader logs all other events. So each
-//! event is logged by one node.
+//! event is logged by one node. Most changes by administrators have the same name and details as in the audit log.
 //!
 //! **Invariant:** events from before the start of this process are neither logged nor counted.
 
@@ -13,7 +13,7 @@ use libra_proto::registry::{NodeRecord, SessionRecord};
 use libra_proto::secrets;
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::{Events, Handle};
-use libra_service::BackgroundService;
+use libra_service::{BackgroundService, describe_change};
 use prometheus::{IntCounterVec, Opts, Registry as Metrics};
 
 use crate::pool_metrics::PoolMetrics;
@@ -89,7 +89,7 @@ impl EventLog {
                 Ok(page) => {
                     for event in page.events {
                         self.service.audit(&event);
-                        self.log(&event);
+                        self.log(&secrets::redact_event(&event));
                     }
                     self.position = page.reached;
                 }
@@ -271,54 +271,17 @@ impl EventLog {
                     _ => tracing::info!(node_id, grpc, boot_id, term, log_index, "node up"),
                 }
             }
-            Kind::NodeRemoved(it) => {
-                let node_id = it.node_id;
-                tracing::info!(node_id, term, log_index, "node removed");
-            }
-            Kind::PoolChanged(it) => {
-                let pool = it.pool.as_ref().map(|pool| &pool.name);
-                let settings = serde_json::json!(it.pool);
-                tracing::info!(pool, %settings, term, log_index, "pool set");
-            }
-            Kind::PoolRemoved(it) => {
-                let pool = &it.name;
-                tracing::info!(pool, term, log_index, "pool removed");
-            }
-            Kind::EndpointChanged(it) => {
-                let (endpoint, slots, draining) = (&it.name, it.slots, it.draining);
-                tracing::info!(endpoint, slots, draining, term, log_index, "endpoint set");
-            }
-            Kind::EndpointRemoved(it) => {
-                let endpoint = &it.name;
-                tracing::info!(endpoint, term, log_index, "endpoint removed");
-            }
             Kind::ServerGroupChanged(it) => log_server_group(it, term, log_index),
-            Kind::TokenCreated(it) => {
-                let (token_id, user, role, by) = (&it.id, &it.user, &it.role, &it.created_by);
-                tracing::info!(token_id, user, role, by, term, log_index, "token created");
-            }
-            Kind::TokenRevoked(it) => {
-                let (token_id, user) = (&it.id, &it.user);
-                tracing::info!(token_id, user, term, log_index, "token revoked");
-            }
-            Kind::GroupChanged(it) => {
-                let (group, users, removed) = (&it.group, it.users.join(" "), it.removed);
-                tracing::info!(group, users, removed, term, log_index, "group changed");
-            }
-            Kind::UserChanged(it) => {
-                let (user, disabled) = (&it.user, it.disabled);
-                tracing::info!(user, disabled, term, log_index, "user changed");
-            }
-            Kind::GrantsChanged(it) => {
-                let (grants, revoked) = (it.grants.join("; "), it.revoked);
-                tracing::info!(grants, revoked, term, log_index, "grants changed");
-            }
             Kind::SettingsChanged(it) => {
                 let settings = self.handle.view(|registry| registry.settings().copied());
                 let version = it.version;
                 tracing::info!(version, ?settings, term, log_index, "settings changed");
             }
-            _ => {}
+            _ => {
+                if let Some((name, change)) = describe_change(kind) {
+                    tracing::info!(%change, term, log_index, "{}", name.replace('-', " "));
+                }
+            }
         }
     }
 }
@@ -330,9 +293,9 @@ fn log_server_group(change: &ServerGroupChanged, term: u64, log_index: u64) {
         server,
         need,
         servers,
+        reason,
         ..
     } = change;
-    let reason = &*secrets::redact(&change.reason);
     if server.is_empty() {
         tracing::info!(
             server_group,

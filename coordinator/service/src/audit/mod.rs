@@ -273,7 +273,7 @@ impl BackgroundService {
                 .and_then(|job| self.statement_line(job)),
             // An event without a user: the nodes have decided it themselves, so no line is written.
             Kind::SessionMoved(_) | Kind::ServerGroupChanged(_) if event.user.is_empty() => None,
-            kind => change(kind).map(|(what, change)| {
+            kind => describe_change(kind).map(|(what, change)| {
                 let Event {
                     user,
                     proxy,
@@ -313,9 +313,9 @@ fn line<const N: usize>(
         .collect()
 }
 
-/// Returns the name and the details of a change for the audit log. `None` for events that were not caused by a
-/// request.
-fn change(kind: &Kind) -> Option<(&'static str, Value)> {
+/// Returns the name and the details of a change for the audit log and the node's log. `None` for events that were not
+/// caused by a request. Does not hide secrets.
+pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
     fn of(what: &'static str, change: &impl Serialize) -> Option<(&'static str, Value)> {
         Some((what, serde_json::to_value(change).ok()?))
     }

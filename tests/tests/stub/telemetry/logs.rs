@@ -107,6 +107,17 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
     terms.dedup();
     assert_eq!(terms.len(), told, "a term is led once: {led:?}");
 
+    let request = api
+        .request(reqwest::Method::PUT, "pools/etl")
+        .json(&json!({"weight": 7}));
+    let _: Value = api.send(request).await?.json(&[200, 201])?;
+    until("one line about the new pool", TIME_LIMIT, || async {
+        let lines = log_lines(&cluster, "pool changed")?;
+        let changes = lines.iter().filter_map(|line| line["change"].as_str());
+        Ok(changes.filter(|it| it.contains(r#""weight":7"#)).count() == 1)
+    })
+    .await?;
+
     cluster.kill9(roles.owner)?;
     // Two nodes write these lines, in any order.
     until("the end of the owner to be told", TIME_LIMIT, || async {
