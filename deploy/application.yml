@@ -44,10 +44,10 @@ libra:
     peers: {}
     # How often the leader sends heartbeats.
     heartbeat-ms: 100
-    # A node starts an election after a time without heartbeats between these two.
-    election-ms: [300, 600]
     # A node that cannot renew its lease for this time loses its sessions to other nodes.
     lease-ms: 1200
+    # A node starts an election after a time without heartbeats between these two.
+    election-ms: [300, 600]
   session:
     # SHARED: one Spark session for all; ISOLATED: one for each session id.
     mode: SHARED
@@ -73,10 +73,10 @@ libra:
     inline-bytes: 1KiB
     # How long ended statements and their results are kept.
     retention-minutes: 1440
-    # Maximum number of ended statements to keep; fewer if their texts exceed 512MiB in total.
-    retention-statements: 100000
     # How long the Idempotency-Key of a statement that writes is kept at least, once it has ended.
     idempotency-minutes: 1440
+    # Maximum number of ended statements to keep; fewer if their texts exceed 512MiB in total.
+    retention-statements: 100000
     # Number of nodes that store each result, at most all nodes.
     replicas: 2
     # Whether equal queries share a result while nothing has changed.
@@ -127,13 +127,23 @@ libra:
     # A client that reads nothing of its answer for this time is disconnected.
     stalled-reader-seconds: 300
   http:
-    # Origins that browsers may call from, such as ["https://app.example"]; empty = CORS is off.
+    # Origins that browsers may call from, such as `["https://app.example"]`; empty = CORS is off.
     cors-origins: []
-    # More names of this node, for OAuth at /mcp, and on loopback addresses without logins: [libra.example].
+    # More names of this node, for OAuth at /mcp, and on loopback addresses without logins: `[libra.example]`.
     hosts: []
+  # What agents may do through /mcp: read, write or off.
+  mcp: read
   security:
-    # [token, jwt, ldap, certificate] or some of them; none = all is open; default: [token], loopback: none.
+    # `[token, jwt, ldap, certificate]` or some of them; none = all is open; default: `[token]`, loopback: none.
     # authentication:
+    # Who may use a pool: `{reports: {groups: [g]}}`; `libra admin pools set` counts first.
+    pools: {}
+    # For whom an account may act, and from where: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
+    proxies: {}
+    # true: /actuator/prometheus and /actuator/metrics need no credential.
+    open-metrics: false
+    # How long an expired credential can still read and cancel the statements that it began.
+    expired-grace-minutes: 720
     jwt:
       # Issuer of JSON Web Tokens: their claim `iss`.
       # issuer:
@@ -162,10 +172,10 @@ libra:
       user-filter: (uid={user})
       # Groups are below this entry, and the `cn` in their DN is their name; unset = no groups.
       # group-base:
-      # one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
-      group-scope: one
       # Finds the groups of a user; {dn} is the user's entry.
       group-filter: (|(member={dn})(uniqueMember={dn})(memberUid={user}))
+      # one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
+      group-scope: one
     login:
       # Client of `jwt.issuer` that people log in with in a browser; unset = only by token or certificate.
       # client-id:
@@ -186,14 +196,10 @@ libra:
         users: []
         # Groups whose members see all statements but no results, and run nothing.
         groups: []
-    # Who may use a pool: {reports: {groups: [g]}}; `libra admin pools set` counts first.
-    pools: {}
-    # For whom an account may act, and from where: {hue: {users: [u], groups: [g], hosts: [h]}}.
-    proxies: {}
-    # true: /actuator/prometheus and /actuator/metrics need no credential.
-    open-metrics: false
-    # How long an expired credential can still read and cancel the statements that it began.
-    expired-grace-minutes: 720
+  # Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
+  rights: "off"
+  # A token of an administrator, accepted until the cluster has made one itself.
+  # bootstrap-token:
   tls:
     # Certificate of this node (PEM file); unset = no TLS.
     # certificate:
@@ -211,12 +217,6 @@ libra:
     reload-seconds: 10
     # true: connections without TLS work too, while a running cluster is changed to TLS.
     optional: false
-  # A token of an administrator, accepted until the cluster has made one itself.
-  # bootstrap-token:
-  # Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
-  rights: "off"
-  # What agents may do through /mcp: read, write or off.
-  mcp: read
   audit:
     # File for one JSON line per statement, change and refusal; unset = no audit.
     # file:
@@ -228,7 +228,7 @@ libra:
     # Filter directives: a level (error, warn, info, debug, trace), and module=level.
     level: info,ractor=warn,openraft=error,sled=warn
   telemetry:
-    # Trace collector (OTLP over gRPC), such as http://127.0.0.1:4317; unset = no traces.
+    # Trace collector (OTLP over gRPC), such as `http://127.0.0.1:4317`; unset = no traces.
     # otlp-endpoint:
     # Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
     sampling-ratio: 1
@@ -241,15 +241,13 @@ spark:
     # File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     # spark.scheduler.allocation.file:
     # Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
-  # Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md.
-  server-groups: {}
   catalog:
     # Hive metastore of all applications that Libra starts, such as thrift://host:9083.
     # metastore:
     # Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
     # warehouse:
   launch:
-    # Runs batches, server groups and ISOLATED sessions: local[*], spark://…, yarn, k8s://….
+    # Runs batches, server groups and ISOLATED sessions: `local[*]`, spark://…, yarn, k8s://….
     # master:
     # Where drivers run: `cluster`, or `client` on this machine; a local master knows only `client`.
     deploy-mode: cluster
@@ -267,3 +265,5 @@ spark:
     refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
     # How long an idle application goes on while no coordinator answers.
     outlives-minutes: 5
+  # Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md.
+  server-groups: {}

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use libra_proto::secrets::{self, REDACTED, is_secret};
 
+use super::declaration::Bind;
 use super::error::{InvalidValue, Origin};
-use super::keys::{Bind, KEYS, Key};
+use super::keys::{KEYS, Key};
 use super::parse::Allowed;
 use super::relaxed::{Target, nearest, target};
 use super::settings::Config;
@@ -89,7 +90,7 @@ impl Binder {
             let name = match target(&assignment.path) {
                 Target::Key(key) => key.path.to_owned(),
                 Target::Entry(map, entry) => format!("{}.{entry}", map.path),
-                Target::Section | Target::Below(_) | Target::Unknown => assignment.path.clone(),
+                Target::Section(_) | Target::Below(_) | Target::Unknown => assignment.path.clone(),
             };
             if let Some(first) = seen.get(&name) {
                 let problem = format!("is given twice, first at {first}; allowed: once");
@@ -106,16 +107,16 @@ impl Binder {
         let problem = match target(&assignment.path) {
             Target::Key(key) => return self.key(key, &assignment),
             Target::Entry(map, entry) => return self.entry_value(map, &entry, &assignment),
-            Target::Section if matches!(assignment.value, Value::Nothing | Value::EmptyMap) => {
+            Target::Section(_) if matches!(assignment.value, Value::Nothing | Value::EmptyMap) => {
                 return;
             }
-            Target::Section => format!(
+            Target::Section(first) => format!(
                 "`{}` is not allowed; allowed: keys below it, such as {}",
                 assignment.shown(),
-                first_below(&assignment.path)
+                first.path
             ),
             Target::Below(key) => {
-                format!("unknown key: {} takes {}", key.path, allowed(key))
+                format!("unknown key: {} takes {}", key.path, key.allowed())
             }
             Target::Unknown => unknown(&assignment),
         };
@@ -128,10 +129,8 @@ impl Binder {
         if assignment.original.is_some() && assignment.value == Value::Text(String::new()) {
             return;
         }
-        let bound = match (key.bind, &assignment.value) {
-            (Bind::One(_) | Bind::Address(..), Value::Text(text)) => {
-                key.put(&mut self.config, text)
-            }
+        let bound = match (&key.bind, &assignment.value) {
+            (Bind::One(bind), Value::Text(text)) => bind(&mut self.config, text),
             (Bind::List(bind), Value::List(items)) => bind(&mut self.config, items),
             (Bind::List(bind), Value::Text(text)) => {
                 items_of(text).and_then(|items| bind(&mut self.config, &items))
@@ -150,10 +149,10 @@ impl Binder {
                 }
                 Err(allowed) => Err(allowed),
             },
-            (Bind::One(_) | Bind::Address(..), _)
+            (Bind::One(_), _)
             | (Bind::List(_), Value::EmptyMap | Value::Nothing)
             | (Bind::Lists(_), Value::Text(_))
-            | (Bind::Map(_) | Bind::Lists(_), Value::List(_)) => Err(allowed(key)),
+            | (Bind::Map(_) | Bind::Lists(_), Value::List(_)) => Err(key.allowed()),
         };
         self.note(key, assignment, bound);
     }
@@ -170,7 +169,7 @@ impl Binder {
     }
 
     fn entry_value(&mut self, map: &'static Key, entry: &str, assignment: &Assignment) {
-        let bound = match (map.bind, &assignment.value) {
+        let bound = match (&map.bind, &assignment.value) {
             (Bind::Map(bind), Value::Text(text)) => bind(&mut self.config, entry, text),
             (Bind::Lists(bind), Value::List(items)) => bind(&mut self.config, entry, items),
             (Bind::Lists(bind), Value::Text(text)) => {
@@ -234,33 +233,6 @@ fn unknown(assignment: &Assignment) -> String {
              libra. and spark."
         ),
     }
-}
-
-fn first_below(section: &str) -> &'static str {
-    let is_below = |path: &str| {
-        matches!(target(section), Target::Section) && {
-            let depth = section.split('.').count();
-            let head: Vec<_> = path.split('.').take(depth).collect();
-            head.join(".").replace('-', "") == section.to_lowercase().replace(['-', '_'], "")
-        }
-    };
-    KEYS.iter()
-        .map(|key| key.path)
-        .find(|path| is_below(path))
-        .unwrap_or("libra.session.mode")
-}
-
-/// Describes the values that a key allows. The description is the error that the key's parser returns for an empty
-/// value.
-fn allowed(key: &Key) -> Allowed {
-    let mut scratch = Config::blank();
-    let refusal = match key.bind {
-        Bind::One(_) | Bind::Address(..) => key.put(&mut scratch, ""),
-        Bind::List(bind) => bind(&mut scratch, &[String::new()]),
-        Bind::Map(_) => Err("a map, such as {key: value}".to_owned()),
-        Bind::Lists(_) => Err("a map of lists, such as {name: {groups: [a, b]}}".to_owned()),
-    };
-    refusal.err().unwrap_or_else(|| "one value".to_owned())
 }
 
 /// Maximum length of a value in an error message, in characters.

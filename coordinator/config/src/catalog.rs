@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use libra_config_derive::Section;
+
+use super::parse::{Allowed, some, text};
+
 /// A Hive metastore and the folder of its tables.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "spark.catalog")]
 pub struct Catalog {
-    /// Address of the Hive metastore, `thrift://host:port`; several are separated by commas. `None` = each application
-    /// has a catalog of its own.
+    /// Hive metastore of all applications that Libra starts, such as thrift://host:9083.
+    #[key(one = some(metastore))]
     pub metastore: Option<String>,
-    /// Folder or URL of the tables. `None` = the default of each Spark server.
+    /// Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
+    #[key(one = some(text))]
     pub warehouse: Option<String>,
 }
 
@@ -30,8 +36,13 @@ impl Catalog {
     }
 }
 
+fn metastore(value: &str) -> Result<String, Allowed> {
+    let uris = text(value).ok().filter(|uris| is_metastore(uris));
+    uris.ok_or_else(|| "`thrift://host:port`; several are separated by commas".to_owned())
+}
+
 /// Whether the text is the address of a metastore, or several addresses separated by commas.
-pub(super) fn is_metastore(text: &str) -> bool {
+fn is_metastore(text: &str) -> bool {
     text.split(',').all(|uri| {
         uri.strip_prefix("thrift://")
             .and_then(|address| address.rsplit_once(':'))

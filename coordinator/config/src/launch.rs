@@ -4,27 +4,43 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use libra_config_derive::Section;
+
+use super::declaration::Stored;
+use super::parse::{Allowed, TEN_YEARS, minutes, names, path, some, text, whole, word};
+
 /// Settings of `spark.launch`.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "spark.launch")]
 pub struct Launch {
-    /// URL of the Spark cluster on which applications run, for spark-submit; `None` = sessions use the Spark servers
-    /// of `spark.remote`.
+    /// Runs batches, server groups and ISOLATED sessions: `local[*]`, spark://…, yarn, k8s://….
+    #[key(one = some(master))]
     pub master: Option<String>,
+    /// Where drivers run: `cluster`, or `client` on this machine; a local master knows only `client`.
+    #[key(default = "cluster", one = |v| word(v, &DEPLOY_MODES))]
     pub deploy_mode: DeployMode,
-    /// Folder of the Spark installation that has spark-submit.
+    /// Installation of Spark 4 on this machine that has bin/spark-submit.
+    #[key(default = "/opt/spark", one = path)]
     pub spark_home: PathBuf,
-    /// Path or URL of the jar with Libra's plug-in, on the machines of Spark's cluster; `None` = Libra builds and
-    /// serves the jar.
+    /// Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
+    #[key(one = some(text))]
     pub jar: Option<String>,
-    /// Number of applications that are started before a session needs them.
+    /// Spare servers for ISOLATED sessions, unless spark.server-groups has `default`.
+    #[key(default = "0", one = |v| whole(v, 0, 1_000))]
     pub standby: u32,
-    /// Spark settings for all applications.
+    /// Settings of all applications, such as {spark.executor.memory: 2g}.
+    #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
-    /// Maximum values that a session may request, by the name of the Spark setting.
+    /// The most that one session may ask for, such as {spark.executor.instances: 8}.
+    #[key(default = "{}", map = insert_limit)]
     pub limits: BTreeMap<String, String>,
-    /// Names of Spark settings that a session may not change; `*` matches any text.
+    /// Keys that no session sets. Other patterns than these three hold for batches too.
+    ///
+    /// `*` matches any text.
+    #[key(default = r#"["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]"#, list = names)]
     pub refuse: Vec<String>,
-    /// How long an idle application keeps running while no coordinator answers.
+    /// How long an idle application goes on while no coordinator answers.
+    #[key(name = "outlives-minutes", default = "5", one = |v| minutes(v, 0, TEN_YEARS))]
     pub outlives: Duration,
 }
 
@@ -38,6 +54,11 @@ pub enum DeployMode {
     Client,
 }
 
+const DEPLOY_MODES: [(&str, DeployMode); 2] = [
+    ("cluster", DeployMode::Cluster),
+    ("client", DeployMode::Client),
+];
+
 /// The kind of cluster on which applications run. The crate `libra-launch` has the code for each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manager {
@@ -49,7 +70,7 @@ pub enum Manager {
 }
 
 /// Allowed values of `spark.launch.master`, for error messages.
-pub(super) const MASTERS: &str = "`local[*]`, `local-cluster[2,1,1024]`, `spark://host:port`, `yarn` or `k8s://https://host:port`";
+const MASTERS: &str = "`local[*]`, `local-cluster[2,1,1024]`, `spark://host:port`, `yarn` or `k8s://https://host:port`";
 
 impl Manager {
     /// Whether drivers always run on the coordinator's machine.
@@ -101,8 +122,26 @@ impl Launch {
     }
 }
 
+/// Checks the URL of a Spark cluster.
+pub(super) fn master(value: &str) -> Result<String, Allowed> {
+    let master = text(value).ok().filter(|url| manager_of(url).is_some());
+    master.ok_or_else(|| MASTERS.to_owned())
+}
+
+fn insert_setting(conf: &mut BTreeMap<String, String>, key: &str, value: &str) -> Stored {
+    conf.insert(launch_key(key)?, value.to_owned());
+    Ok(())
+}
+
+fn insert_limit(limits: &mut BTreeMap<String, String>, key: &str, value: &str) -> Stored {
+    let key = launch_key(key)?;
+    quantity(&key, value).ok_or("a whole number, or a size such as 8g")?;
+    limits.insert(key, value.to_owned());
+    Ok(())
+}
+
 /// The kind of cluster that a master URL names; `None` if the URL is invalid.
-pub(super) fn manager_of(master: &str) -> Option<Manager> {
+fn manager_of(master: &str) -> Option<Manager> {
     match master {
         "yarn" => Some(Manager::Yarn),
         "local" => Some(Manager::Local),

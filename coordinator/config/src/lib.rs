@@ -1,6 +1,6 @@
 //! Loads `application.yml`, `LIBRA_*` variables and `--set` into one typed [`Config`].
 //!
-//! [`KEYS`] defines every key with its default, documentation and parser. [`Config::load`] reads all sources, and
+//! [`KEYS`] lists every key with its default, documentation and parser. [`Config::load`] reads all sources, and
 //! reports all mistakes in one error.
 //!
 //! **Invariant:** this crate never reads the process environment (callers pass it in) and never opens a socket. No
@@ -11,6 +11,7 @@ mod binder;
 mod catalog;
 pub mod cluster_settings;
 pub mod data_folder;
+mod declaration;
 mod encoding;
 mod error;
 mod keys;
@@ -38,8 +39,8 @@ mod tests;
 pub use allocation::{Allocations, InvalidAllocation, read_allocations};
 pub use binder::shorten;
 pub use catalog::Catalog;
+pub use declaration::Declaration;
 pub use error::{ConfigError, InvalidValue, Origin};
-pub use keys::REDACTION_KEY;
 pub use keys::{KEYS, Key};
 pub use launch::{DeployMode, Launch, Manager, STOP_SETTINGS, is_own_key, quantity};
 pub use launch_keys::{BatchKey, ignored_commit_protocol};
@@ -53,6 +54,7 @@ pub use ports::{PORTS, Port, PortRow};
 pub use proxies::{Proxy, ProxyHost};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
-    Audit, AuditedSql, Authentication, Cluster, Config, GivenKeys, Http, Jwt, Ldap, Limits, Log,
-    LogFormat, Login, McpMode, Node, Results, Scheduler, Secret, Security, Session, Spark, Tls,
+    Audit, AuditedSql, Authentication, Batches, Cluster, Config, GivenKeys, History, Http, Jwt,
+    Ldap, Limits, Log, LogFormat, Login, McpMode, Node, REDACTION_KEY, Results, Scheduler, Secret,
+    Security, Session, Spark, Telemetry, Tls,
 };

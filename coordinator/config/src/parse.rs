@@ -7,6 +7,43 @@ use libra_proto::registry::SchedulingMode;
 /// Describes the allowed values. Every parser returns this as its error.
 pub(super) type Allowed = String;
 
+pub(super) const MAX_COUNT: u32 = 1_000_000_000;
+/// In minutes.
+pub(super) const TEN_YEARS: u64 = 5_256_000;
+
+/// Adapts a parser to a field that is `None` while its key is not set.
+pub(super) fn some<T>(
+    parse: fn(&str) -> Result<T, Allowed>,
+) -> impl Fn(&str) -> Result<Option<T>, Allowed> {
+    move |text| parse(text).map(Some)
+}
+
+pub(super) fn text(value: &str) -> Result<String, Allowed> {
+    let fits = !value.trim().is_empty() && !value.contains(char::is_control);
+    fits.then(|| value.trim().to_owned())
+        .ok_or_else(|| "a text in one line".to_owned())
+}
+
+pub(super) fn flag(value: &str) -> Result<bool, Allowed> {
+    word(value, &[("true", true), ("false", false)])
+}
+
+/// Parses a number of seconds from `min` to one day.
+pub(super) fn seconds(value: &str, min: u64) -> Result<Duration, Allowed> {
+    whole(value, min, 86_400).map(Duration::from_secs)
+}
+
+/// Checks a list of names, such as those of users or groups.
+pub(super) fn names(items: &[String]) -> Result<Vec<String>, Allowed> {
+    let fits =
+        |name: &String| !name.is_empty() && name.len() <= 256 && !name.contains(char::is_control);
+    if items.iter().all(fits) {
+        Ok(items.to_vec())
+    } else {
+        Err("a list of names, each of 1 to 256 characters".to_owned())
+    }
+}
+
 /// Parses a whole number from `min` to `max`, in decimal digits.
 pub(super) fn whole<T>(text: &str, min: T, max: T) -> Result<T, Allowed>
 where

@@ -3,7 +3,8 @@
 
 use std::sync::LazyLock;
 
-use super::keys::{Bind, KEYS, Key, SPARK_CONFIG};
+use super::declaration::Bind;
+use super::keys::{KEYS, Key, SPARK_CONFIG};
 
 /// Each key with its normalized path. A start looks up every key, so the paths are normalized only once.
 static NORMALIZED_KEYS: LazyLock<Vec<(String, &Key)>> =
@@ -14,8 +15,8 @@ pub(super) enum Target {
     Key(&'static Key),
     /// An entry of a key whose value is a map: the key, and the name of the entry.
     Entry(&'static Key, String),
-    /// A section that contains keys.
-    Section,
+    /// A section that contains keys, with its first key.
+    Section(&'static Key),
     /// A path that continues below this key, although the key's value is not a map.
     Below(&'static Key),
     Unknown,
@@ -35,7 +36,7 @@ pub(super) fn target(path: &str) -> Target {
         let prefix = format!("{key_path}.");
         if normalized.starts_with(&prefix) {
             let depth = key.path.split('.').count();
-            return match (key.bind, below(path, depth)) {
+            return match (&key.bind, below(path, depth)) {
                 (Bind::Map(_) | Bind::Lists(_), Some(entry)) => {
                     Target::Entry(key, entry.to_owned())
                 }
@@ -43,7 +44,7 @@ pub(super) fn target(path: &str) -> Target {
             };
         }
         if prefix.starts_with(&(normalized.clone() + ".")) {
-            return Target::Section;
+            return Target::Section(key);
         }
     }
     Target::Unknown

@@ -1,8 +1,7 @@
 //! Finds a single key by its name, and sets its value.
 
-use super::Key;
-use super::keys::{Bind, KEYS};
-use super::parse::read;
+use super::declaration::Bind;
+use super::keys::{KEYS, Key};
 use super::relaxed::{Target, nearest, target};
 use super::settings::Config;
 use super::validate;
@@ -17,7 +16,7 @@ impl Key {
         let paths = SECTIONS.iter().map(|section| format!("{section}{name}"));
         let mut keys = paths.filter_map(|path| match target(&path) {
             Target::Key(key) => Some(key),
-            Target::Entry(..) | Target::Section | Target::Below(_) | Target::Unknown => None,
+            Target::Entry(..) | Target::Section(_) | Target::Below(_) | Target::Unknown => None,
         });
         keys.next()
     }
@@ -37,9 +36,14 @@ impl Key {
 
     /// Describes the values that this key allows.
     pub fn allowed(&self) -> String {
-        // No key allows an empty text, so the parser returns the description.
-        let refused = self.put(&mut Config::default(), "");
-        refused.err().unwrap_or_default()
+        // A parser refuses an empty text with this description.
+        let refusal = match &self.bind {
+            Bind::One(bind) => bind(&mut Config::blank(), ""),
+            Bind::List(bind) => bind(&mut Config::blank(), &[String::new()]),
+            Bind::Map(_) => Err("a map, such as {key: value}".to_owned()),
+            Bind::Lists(_) => Err("a map of lists, such as {name: {groups: [a, b]}}".to_owned()),
+        };
+        refusal.err().unwrap_or_else(|| "one value".to_owned())
     }
 
     /// Parses a value and stores it in `config`.
@@ -47,12 +51,8 @@ impl Key {
     /// # Errors
     /// If the value is not allowed: a description of the allowed values. `config` is unchanged then.
     pub fn put(&self, config: &mut Config, value: &str) -> Result<(), String> {
-        match self.bind {
+        match &self.bind {
             Bind::One(bind) => bind(config, value),
-            Bind::Address(port, addresses) => {
-                addresses(&mut config.node).insert(port, read(value)?);
-                Ok(())
-            }
             Bind::List(_) | Bind::Map(_) | Bind::Lists(_) => Err("one value".to_owned()),
         }
     }

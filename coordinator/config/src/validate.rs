@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::types::{Address, DEFAULT_GROUP, UserName};
 
-use super::parse::Allowed;
 use super::ports::PORTS;
 use super::server_groups::{self, InvalidSetting};
 use super::settings::{Authentication, Config};
@@ -413,26 +412,4 @@ fn allocation_file(config: &Config) -> Option<Contradiction> {
             file.display()
         ),
     )
-}
-
-/// Checks the filter directives in `libra.log.level`, and returns them unchanged.
-pub(super) fn log_level(text: &str) -> Result<String, Allowed> {
-    let allowed = || {
-        "a level (error, warn, info, debug, trace, off), and module=level, separated by commas"
-            .to_owned()
-    };
-    let is_level = |word: &str| {
-        ["off", "error", "warn", "info", "debug", "trace"]
-            .iter()
-            .any(|level| level.eq_ignore_ascii_case(word))
-    };
-    // `tracing` treats an unknown word as the name of a module, so a typo would turn off all logs.
-    let well_formed = text.split(',').map(str::trim).all(|directive| {
-        let (_, level) = directive.rsplit_once('=').unwrap_or(("", directive));
-        is_level(level)
-    });
-    if !well_formed || tracing_subscriber::EnvFilter::try_new(text).is_err() {
-        return Err(allowed());
-    }
-    Ok(text.to_owned())
 }

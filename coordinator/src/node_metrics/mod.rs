@@ -7,7 +7,7 @@
 
 mod cluster;
 mod gauges;
-mod process;
+mod installation;
 mod raft;
 mod server_groups;
 mod spark;
@@ -44,7 +44,11 @@ pub(crate) fn register(metrics: &Registry, sources: Sources) -> Result<(), prome
     )?))?;
     let cluster = cluster::ClusterMetrics::new(handle, service, sources.lease)?;
     metrics.register(Box::new(cluster))?;
-    metrics.register(Box::new(process::ProcessMetrics::new(data_dir)?))?;
+    metrics.register(Box::new(installation::InstallationMetrics::new(data_dir)?))?;
+    #[cfg(target_os = "linux")]
+    metrics.register(Box::new(
+        prometheus::process_collector::ProcessCollector::for_self(),
+    ))?;
     sources.spark.register(metrics)?;
     sources.results.register(metrics)
 }

@@ -22,7 +22,7 @@ const HEAD: &str = "\
 fn reference() -> String {
     let mut text = HEAD.to_owned();
     let mut open: Vec<&str> = Vec::new();
-    for key in KEYS.iter() {
+    for key in keys_by_section() {
         let (sections, name) = place(key.path);
         let kept = open
             .iter()
@@ -44,6 +44,21 @@ fn reference() -> String {
         open = sections;
     }
     text
+}
+
+/// All keys, with those of each section together. A section stands where its first key is declared.
+fn keys_by_section() -> Vec<&'static Key> {
+    let first_in = |section: &[&str]| {
+        KEYS.iter()
+            .position(|key| place(key.path).0.starts_with(section))
+    };
+    let mut keys: Vec<_> = KEYS.iter().enumerate().collect();
+    keys.sort_by_cached_key(|(index, key)| {
+        let (sections, _) = place(key.path);
+        let starts = (1..=sections.len()).filter_map(|depth| first_in(&sections[..depth]));
+        starts.chain([*index]).collect::<Vec<_>>()
+    });
+    keys.into_iter().map(|(_, key)| key).collect()
 }
 
 /// Splits a path into sections and name. Spark's keys stay dotted; the map of these keys has no name.

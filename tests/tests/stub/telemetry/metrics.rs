@@ -232,6 +232,7 @@ async fn the_figures_are_right() -> Result<()> {
         (&at_owner, "libra_lease_remaining_seconds"),
         (&at_owner, "process_resident_memory_bytes"),
         (&at_owner, "libra_disk_free_bytes"),
+        (&at_owner, "libra_disk_total_bytes"),
     ] {
         let value = sample(text, series).with_context(|| series.to_owned())?;
         ensure!(value > 0.0, "{series} {value}");

@@ -1,0 +1,90 @@
+//! The sections for the audit log, the log and traces.
+
+use std::path::PathBuf;
+
+use libra_config_derive::Section;
+
+use crate::parse::{Allowed, collector, path, ratio, some, word};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.audit")]
+pub struct Audit {
+    /// File for one JSON line per statement, change and refusal; unset = no audit.
+    #[key(one = some(path))]
+    pub file: Option<PathBuf>,
+    /// redacted: without values; full: without secrets only; none: no text of statements.
+    #[key(default = "redacted", one = |v| word(v, &AUDITED_SQL))]
+    pub sql: AuditedSql,
+}
+
+/// How much of a statement's text the audit log contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AuditedSql {
+    /// The text without its string and number literals.
+    #[default]
+    Redacted,
+    Full,
+    None,
+}
+
+const AUDITED_SQL: [(&str, AuditedSql); 3] = [
+    ("redacted", AuditedSql::Redacted),
+    ("full", AuditedSql::Full),
+    ("none", AuditedSql::None),
+];
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.log")]
+pub struct Log {
+    /// text, or json with one object per line.
+    #[key(default = "text", one = |v| word(v, &[("text", LogFormat::Text), ("json", LogFormat::Json)]))]
+    pub format: LogFormat,
+    /// Filter directives: a level (error, warn, info, debug, trace), and module=level.
+    #[key(default = "info,ractor=warn,openraft=error,sled=warn", one = log_level)]
+    pub level: String,
+}
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum LogFormat {
+    /// Readable text.
+    #[default]
+    Text,
+    /// One JSON object a line.
+    Json,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.telemetry")]
+pub struct Telemetry {
+    /// Trace collector (OTLP over gRPC), such as `http://127.0.0.1:4317`; unset = no traces.
+    #[key(one = some(collector))]
+    pub otlp_endpoint: Option<String>,
+    /// Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
+    ///
+    /// In thousandths.
+    #[key(name = "sampling-ratio", default = "1", one = ratio)]
+    pub sampled_in_1000: u16,
+}
+
+/// Checks the filter directives in `libra.log.level`, and returns them unchanged.
+fn log_level(text: &str) -> Result<String, Allowed> {
+    let allowed = || {
+        "a level (error, warn, info, debug, trace, off), and module=level, separated by commas"
+            .to_owned()
+    };
+    let is_level = |word: &str| {
+        ["off", "error", "warn", "info", "debug", "trace"]
+            .iter()
+            .any(|level| level.eq_ignore_ascii_case(word))
+    };
+    // `tracing` treats an unknown word as the name of a module, so a typo would turn off all logs.
+    let well_formed = text.split(',').map(str::trim).all(|directive| {
+        let (_, level) = directive.rsplit_once('=').unwrap_or(("", directive));
+        is_level(level)
+    });
+    if !well_formed || tracing_subscriber::EnvFilter::try_new(text).is_err() {
+        return Err(allowed());
+    }
+    Ok(text.to_owned())
+}

@@ -1,0 +1,272 @@
+//! The sections for authentication, roles and TLS. A `String` whose key is not set is empty.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use libra_config_derive::Section;
+use libra_proto::registry::{Members, RightsMode};
+
+use crate::declaration::Stored;
+use crate::parse::{Allowed, TEN_YEARS, flag, minutes, names, path, seconds, some, text, word};
+use crate::proxies::{Proxy, hosts};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.security")]
+pub struct Security {
+    /// `[token, jwt, ldap, certificate]` or some of them; none = all is open; default: `[token]`, loopback: none.
+    ///
+    /// Empty = no authentication. `None` = the default, which depends on the listen addresses.
+    #[key(list = |items| methods(items).map(Some))]
+    pub authentication: Option<Vec<Authentication>>,
+    /// Users with the role `admin`.
+    #[key(skip)]
+    pub admins: Members,
+    /// Users with the role `viewer`.
+    #[key(skip)]
+    pub viewers: Members,
+    /// Who may use a pool: `{reports: {groups: [g]}}`; `libra admin pools set` counts first.
+    ///
+    /// A pool that is not listed is open to all users.
+    #[key(default = "{}", lists = insert_pool_members)]
+    pub pools: BTreeMap<String, Members>,
+    /// For whom an account may act, and from where: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
+    #[key(default = "{}", lists = insert_proxy_list)]
+    pub proxies: BTreeMap<String, Proxy>,
+    /// Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
+    #[key(path = "libra.rights", default = "off", one = rights_mode)]
+    pub rights: RightsMode,
+    /// true: /actuator/prometheus and /actuator/metrics need no credential.
+    #[key(default = "false", one = flag)]
+    pub open_metrics: bool,
+    /// How long an expired credential can still read and cancel the statements that it began.
+    #[key(name = "expired-grace-minutes", default = "720", one = |v| minutes(v, 0, TEN_YEARS))]
+    pub expired_grace: Duration,
+    #[key(section)]
+    pub jwt: Jwt,
+    #[key(section)]
+    pub ldap: Ldap,
+    #[key(section)]
+    pub login: Login,
+    /// A token of an administrator, accepted until the cluster has made one itself.
+    #[key(path = "libra.bootstrap-token", one = |v| Ok(Some(Secret::new(v))))]
+    pub bootstrap_token: Option<Secret>,
+}
+
+/// The values of `libra.rights`.
+pub(crate) const RIGHTS_MODES: [(&str, RightsMode); 3] = [
+    ("off", RightsMode::Off),
+    ("report", RightsMode::Report),
+    ("on", RightsMode::On),
+];
+
+/// An authentication method.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Authentication {
+    /// A token that Libra has issued.
+    Token,
+    /// A JSON Web Token of an identity provider.
+    Jwt,
+    /// A name and a password that an LDAP directory checks.
+    Ldap,
+    /// A client certificate that [`Tls::client_ca`] has signed.
+    Certificate,
+}
+
+/// The identity provider that issues JSON Web Tokens, and the claims that they must have.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.security.jwt")]
+pub struct Jwt {
+    /// Issuer of JSON Web Tokens: their claim `iss`.
+    #[key(one = text)]
+    pub issuer: String,
+    /// Audience of JSON Web Tokens: their claim `aud`.
+    #[key(one = text)]
+    pub audience: String,
+    /// URL or file of the issuer's public keys (JWKS); default: the URL that the issuer names.
+    #[key(one = text)]
+    pub keys: String,
+    /// The claim with the user's name.
+    #[key(default = "sub", one = text)]
+    pub user_claim: String,
+    /// The claim with the user's groups: a list, or words; dots lead into claims: realm_access.roles.
+    #[key(default = "groups", one = text)]
+    pub groups_claim: String,
+}
+
+/// The LDAP directory that checks passwords and knows groups.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.security.ldap")]
+pub struct Ldap {
+    /// The directory that checks passwords: ldaps://host or ldaps://host:port.
+    #[key(one = text)]
+    pub url: String,
+    /// CAs of the directory's certificate (PEM file); default: those of the system.
+    #[key(one = some(path))]
+    pub ca: Option<PathBuf>,
+    /// Allows ldap:// to another machine: passwords can then be read on the network.
+    #[key(default = "false", one = flag)]
+    pub allow_unencrypted: bool,
+    /// The account that searches for users and groups; unset = anonymous.
+    #[key(one = text)]
+    pub bind_dn: String,
+    /// Password of that account, better as LIBRA_SECURITY_LDAP_BIND_PASSWORD.
+    #[key(one = |v| Ok((!v.is_empty()).then(|| Secret::new(v))))]
+    pub bind_password: Option<Secret>,
+    /// Users are below this entry: ou=people,dc=example.
+    #[key(one = text)]
+    pub user_base: String,
+    /// Finds the entry of a user; {user} is the name in lower case.
+    #[key(default = "(uid={user})", one = ldap_filter)]
+    pub user_filter: String,
+    /// Groups are below this entry, and the `cn` in their DN is their name; unset = no groups.
+    #[key(one = text)]
+    pub group_base: String,
+    /// Finds the groups of a user; {dn} is the user's entry.
+    #[key(default = "(|(member={dn})(uniqueMember={dn})(memberUid={user}))", one = ldap_filter)]
+    pub group_filter: String,
+    /// one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
+    #[key(name = "group-scope", default = "one", one = |v| word(v, &[("one", false), ("subtree", true)]))]
+    pub has_group_subtree: bool,
+}
+
+/// Settings for the browser login, in which Libra is a client of the identity provider.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.security.login")]
+pub struct Login {
+    /// Client of `jwt.issuer` that people log in with in a browser; unset = only by token or certificate.
+    #[key(one = text)]
+    pub client_id: String,
+    /// Secret of that client, better as LIBRA_SECURITY_LOGIN_CLIENT_SECRET; unset = it has none.
+    #[key(one = |v| Ok(Some(Secret::new(v))))]
+    pub client_secret: Option<Secret>,
+    /// What the issuer is asked for beside `openid`, so that it sends the claims of `jwt`.
+    #[key(default = "[profile, email]", list = names)]
+    pub scopes: Vec<String>,
+    /// How long a login lasts; changes of the user's groups count from the next one on.
+    #[key(name = "lifetime-minutes", default = "720", one = |v| minutes(v, 1, TEN_YEARS))]
+    pub lifetime: Duration,
+}
+
+/// TLS files, in PEM format. Without [`Tls::certificate`] no port uses TLS.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.tls")]
+pub struct Tls {
+    /// Certificate of this node (PEM file); unset = no TLS.
+    ///
+    /// Intermediate certificates follow in the same file.
+    #[key(one = some(path))]
+    pub certificate: Option<PathBuf>,
+    /// Private key of `certificate` (PEM file).
+    #[key(one = some(path))]
+    pub key: Option<PathBuf>,
+    /// CAs of users' certificates (PEM file), for `certificate` in libra.security.authentication.
+    #[key(one = some(path))]
+    pub client_ca: Option<PathBuf>,
+    /// CAs that certify only the nodes of this cluster (PEM file); needed with `peers`.
+    #[key(one = some(path))]
+    pub node_ca: Option<PathBuf>,
+    /// Certificate of `node-ca` for `grpc` and other nodes (PEM file); default: `certificate`.
+    #[key(one = some(path))]
+    pub node_certificate: Option<PathBuf>,
+    /// Private key of `node-certificate` (PEM file).
+    #[key(one = some(path))]
+    pub node_key: Option<PathBuf>,
+    /// How often these files are read; changes need no restart.
+    #[key(name = "reload-seconds", default = "10", one = |v| seconds(v, 1))]
+    pub reload: Duration,
+    /// true: connections without TLS work too, while a running cluster is changed to TLS.
+    #[key(default = "false", one = flag)]
+    pub optional: bool,
+}
+
+/// A text that `Debug` never prints.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(String);
+
+impl Secret {
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+
+    pub fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}
+
+fn methods(items: &[String]) -> Result<Vec<Authentication>, Allowed> {
+    let words = [
+        ("token", Some(Authentication::Token)),
+        ("jwt", Some(Authentication::Jwt)),
+        ("ldap", Some(Authentication::Ldap)),
+        ("certificate", Some(Authentication::Certificate)),
+        ("none", None),
+    ];
+    let methods = items.iter().map(|item| word(item, &words));
+    let methods: Vec<_> = methods.collect::<Result<_, _>>()?;
+    if methods.contains(&None) && methods.len() > 1 {
+        return Err("`none` alone, or a list without it".to_owned());
+    }
+    Ok(methods.into_iter().flatten().collect())
+}
+
+fn insert_pool_members(
+    pools: &mut BTreeMap<String, Members>,
+    path: &str,
+    items: &[String],
+) -> Stored {
+    let (pool, list) = path.rsplit_once('.').unwrap_or((path, ""));
+    let members = pools.entry(pool.to_owned()).or_default();
+    match list {
+        "users" => members.users = names(items)?,
+        "groups" => members.groups = names(items)?,
+        _ => return Err("`users` and `groups`, each a list, below the pool's name".to_owned()),
+    }
+    Ok(())
+}
+
+fn insert_proxy_list(
+    proxies: &mut BTreeMap<String, Proxy>,
+    path: &str,
+    items: &[String],
+) -> Stored {
+    let (account, list) = path.rsplit_once('.').unwrap_or((path, ""));
+    let proxy = proxies.entry(account.to_owned()).or_default();
+    match list {
+        "users" => proxy.members.users = names(items)?,
+        "groups" if items.iter().any(|it| it == "*") => {
+            return Err("names of groups; `*` in `users` means all users".to_owned());
+        }
+        "groups" => proxy.members.groups = names(items)?,
+        "hosts" => proxy.hosts = hosts(items)?,
+        _ => {
+            return Err(
+                "`users`, `groups` and `hosts`, each a list, below the account's name".to_owned(),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Parses a rights mode. Also accepts `true` and `false`, which YAML treats as synonyms of `on` and `off`.
+fn rights_mode(value: &str) -> Result<RightsMode, Allowed> {
+    let yaml = [("true", RightsMode::On), ("false", RightsMode::Off)];
+    word(value, &yaml).or_else(|_| word(value, &RIGHTS_MODES))
+}
+
+fn ldap_filter(value: &str) -> Result<String, Allowed> {
+    let filter = text(value)?;
+    let count = |part| filter.matches(part).count();
+    let is_closed = filter.starts_with('(') && filter.ends_with(')') && count("(") == count(")");
+    let fits = is_closed && count("{user}") + count("{dn}") > 0;
+    fits.then_some(filter).ok_or_else(|| {
+        "a filter in parentheses that names the user, such as (uid={user})".to_owned()
+    })
+}

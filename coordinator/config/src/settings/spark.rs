@@ -1,0 +1,88 @@
+//! The section `spark`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+
+use libra_config_derive::Section;
+use libra_proto::registry::{SchedulingMode, ServerGroupSettings};
+use libra_proto::secrets;
+use libra_proto::types::is_job_property;
+
+use crate::catalog::Catalog;
+use crate::declaration::Stored;
+use crate::launch::Launch;
+use crate::parse::{Allowed, local_file, read, scheduling_mode, some};
+use crate::remote::Remote;
+
+/// Spark's setting that hides secrets: a regular expression for the names of settings whose values Spark does not
+/// show.
+pub const REDACTION_KEY: &str = "spark.redaction.regex";
+
+#[derive(Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "spark")]
+pub struct Spark {
+    /// Spark Connect endpoints, for the first start; later changes: `libra admin endpoints`.
+    ///
+    /// Never empty.
+    #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]
+    pub remote: Vec<Remote>,
+    /// FAIR or FIFO between pools.
+    ///
+    /// Never unspecified.
+    #[key(name = "config.spark.scheduler.mode", default = "FAIR", one = scheduling_mode)]
+    pub scheduler_mode: SchedulingMode,
+    /// File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
+    #[key(name = "config.spark.scheduler.allocation.file", one = some(local_file))]
+    pub allocation_file: Option<PathBuf>,
+    /// Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
+    #[key(name = "config", default = "{}", map = insert_setting)]
+    pub conf: BTreeMap<String, String>,
+    #[key(section)]
+    pub catalog: Catalog,
+    #[key(section)]
+    pub launch: Launch,
+    /// `spark.server-groups`, by name. They seed the registry.
+    #[key(skip)]
+    pub server_groups: BTreeMap<String, ServerGroupSettings>,
+}
+
+impl fmt::Debug for Spark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Shows only the keys of `conf`, because the values may be secrets, such as the keys of object stores.
+        f.debug_struct("Spark")
+            .field("remote", &self.remote)
+            .field("scheduler_mode", &self.scheduler_mode)
+            .field("allocation_file", &self.allocation_file)
+            .field("conf", &self.conf.keys())
+            .field("catalog", &self.catalog)
+            .field("launch", &self.launch)
+            .field("server_groups", &self.server_groups.keys())
+            .finish()
+    }
+}
+
+fn remotes(items: &[String]) -> Result<Vec<Remote>, Allowed> {
+    if items.is_empty() {
+        return Err("at least one `sc://host:port`".to_owned());
+    }
+    items.iter().map(|item| read(item)).collect()
+}
+
+fn insert_setting(conf: &mut BTreeMap<String, String>, key: &str, value: &str) -> Stored {
+    if key.is_empty() || key.contains(|ch: char| ch.is_whitespace() || ch.is_control()) {
+        return Err("keys of Spark, such as spark.sql.shuffle.partitions".to_owned());
+    }
+    if is_job_property(key) {
+        return Err(
+            "no value, because Spark sets this key for each job; set a statement's pool in \
+             the field `pool` of the request"
+                .to_owned(),
+        );
+    }
+    if key == REDACTION_KEY {
+        secrets::check_pattern(value)?;
+    }
+    conf.insert(key.to_owned(), value.to_owned());
+    Ok(())
+}

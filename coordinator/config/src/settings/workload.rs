@@ -1,0 +1,199 @@
+//! The sections for sessions, statements and batches, and their limits.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use libra_config_derive::Section;
+use libra_proto::registry::{DefaultSession, Mode};
+use libra_proto::types::{MAX_STATEMENT_BYTES, PoolName};
+
+use crate::declaration::Stored;
+use crate::launch::master;
+use crate::parse::{
+    Allowed, MAX_COUNT, TEN_YEARS, bytes, flag, memory, minutes, ratio, read, seconds, some, whole,
+    word,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.session")]
+pub struct Session {
+    /// SHARED: one Spark session for all; ISOLATED: one for each session id.
+    ///
+    /// Never unspecified.
+    #[key(default = "SHARED", one = |v| word(v, &[("SHARED", Mode::Shared), ("ISOLATED", Mode::Isolated)]))]
+    pub mode: Mode,
+    /// Whose session `default` is in SHARED mode: shared or per-user; default: per-user if users log in.
+    ///
+    /// Unspecified if the node's configuration does not set it.
+    #[key(one = |v| word(v, &DEFAULT_SESSIONS))]
+    pub default: DefaultSession,
+    /// Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead.
+    #[key(default = "10", one = |v| whole(v, 1, 1_000_000))]
+    pub max_sessions: u32,
+    /// Idle time after which a session is closed; 0 = never; the shared session is never closed.
+    ///
+    /// `None` = never.
+    #[key(name = "timeout-minutes", default = "30", one = idle_timeout)]
+    pub idle_timeout: Option<Duration>,
+}
+
+/// The values of `libra.session.default`.
+pub(crate) const DEFAULT_SESSIONS: [(&str, DefaultSession); 2] = [
+    ("shared", DefaultSession::Shared),
+    ("per-user", DefaultSession::PerUser),
+];
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.scheduler")]
+pub struct Scheduler {
+    /// Maximum number of statements that run at once on one Spark endpoint.
+    #[key(default = "10", one = |v| whole(v, 1, 100_000))]
+    pub slots: u32,
+    /// Maximum number of queued statements in one pool; more are refused with 429.
+    #[key(default = "10000", one = |v| whole(v, 1, 10_000_000))]
+    pub max_queued: u32,
+    /// Default pools of users: {alice: reports}; `libra admin pools set` counts first.
+    ///
+    /// Entries for a pool are ignored once an operator has set the pool's `defaultForUsers`.
+    #[key(default = "{}", map = insert_default_pool)]
+    pub default_pools: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.results")]
+pub struct Results {
+    /// Maximum number of rows in a result; a longer result is cut there and has "truncated": true.
+    #[key(default = "1000000", one = |v| whole(v, 1, 1_000_000_000_000))]
+    pub max_rows: u64,
+    /// Maximum size of a result in bytes; a larger result is cut after the last complete batch.
+    ///
+    /// Measured in Arrow format.
+    #[key(default = "1GiB", one = |v| bytes(v, 1 << 10, 1 << 50))]
+    pub max_bytes: u64,
+    /// Results up to this size are kept in the memory of all nodes (128MiB in all); 0B = all in files.
+    #[key(default = "1KiB", one = |v| bytes(v, 0, 4 << 10))]
+    pub inline_bytes: u64,
+    /// How long ended statements and their results are kept.
+    #[key(name = "retention-minutes", default = "1440", one = |v| minutes(v, 1, TEN_YEARS))]
+    pub retention: Duration,
+    /// How long the Idempotency-Key of a statement that writes is kept at least, once it has ended.
+    #[key(name = "idempotency-minutes", default = "1440", one = |v| minutes(v, 1, TEN_YEARS))]
+    pub key_retention: Duration,
+    /// Maximum number of ended statements to keep; fewer if their texts exceed 512MiB in total.
+    #[key(default = "100000", one = |v| whole(v, 1, 10_000_000))]
+    pub retention_statements: u32,
+    /// Number of nodes that store each result, at most all nodes.
+    #[key(default = "2", one = |v| whole(v, 1, 100))]
+    pub replicas: u32,
+    /// Whether equal queries share a result while nothing has changed.
+    #[key(default = "true", one = flag)]
+    pub reuse: bool,
+}
+
+/// Limits of the history, which keeps ended statements without their results.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.history")]
+pub struct History {
+    /// How many days ended statements can be found, without their results.
+    #[key(name = "days", default = "30", one = days)]
+    pub time: Duration,
+    /// Maximum number of ended statements that can be found; each takes about 1KiB of disk.
+    #[key(default = "1000000", one = |v| whole(v, 1, 1_000_000_000))]
+    pub statements: u32,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.batches")]
+pub struct Batches {
+    /// Runs batches on another Spark cluster than spark.launch.master, with the other settings of spark.launch.
+    #[key(one = some(master))]
+    pub master: Option<String>,
+    /// Maximum number of batches that run at once in the whole cluster; each has a driver of its own.
+    #[key(default = "4", one = |v| whole(v, 1, MAX_COUNT))]
+    pub max_running: u32,
+    /// How much of the output of each batch is kept; the rest is dropped.
+    #[key(default = "64MiB", one = |v| bytes(v, 1 << 10, 1 << 40))]
+    pub log_bytes: u64,
+    /// Total size of all files that users have uploaded for batches; more are refused with 429.
+    #[key(default = "10GiB", one = |v| bytes(v, 1 << 10, 1 << 50))]
+    pub upload_bytes: u64,
+}
+
+impl Batches {
+    /// Maximum size of the stored output of all ended batches on one node, in bytes. Beyond this, the node deletes the
+    /// oldest logs.
+    pub fn all_log_bytes(&self) -> u64 {
+        self.log_bytes.saturating_mul(100)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.limits")]
+pub struct Limits {
+    /// Largest request body, each JSON escape counted as one byte; a larger one is refused with 413.
+    #[key(default = "8MiB", one = |v| memory(v, 1 << 10, 1 << 30))]
+    pub body_bytes: usize,
+    /// Longest statement text, at most 8MiB; a longer one is refused with 413.
+    #[key(default = "4MiB", one = |v| memory(v, 1, MAX_STATEMENT_BYTES))]
+    pub code_bytes: usize,
+    /// Total size of all queued statement texts; more are refused with 429.
+    #[key(default = "256MiB", one = |v| bytes(v, 1 << 10, 1 << 40))]
+    pub queued_bytes: u64,
+    /// Total size of a request's headers; more are refused with 431.
+    #[key(default = "32KiB", one = |v| memory(v, 8 << 10, 1 << 20))]
+    pub header_bytes: usize,
+    /// Maximum number of requests at once, long polls included; more are refused with 429.
+    #[key(default = "2000", one = |v| whole(v, 1, 1_000_000))]
+    pub concurrent_requests: usize,
+    /// Maximum number of event streams, downloads and clients' operations at once; more are refused with 429.
+    #[key(default = "2000", one = |v| whole(v, 1, 1_000_000))]
+    pub open_streams: usize,
+    /// Maximum number of clients' connections, at most half of the files that the process may open.
+    #[key(default = "8000", one = |v| whole(v, 1, 1_000_000))]
+    pub connections: u64,
+    /// Memory for requests and for the plans that wait for a slot; more are refused with 429.
+    #[key(default = "512MiB", one = |v| bytes(v, 1 << 20, 1 << 40))]
+    pub request_bytes: u64,
+    /// How much of each limit one user can hold; has no effect on requests without a user; 1 = everything.
+    ///
+    /// In thousandths.
+    #[key(default = "0.5", one = share)]
+    pub user_share: u16,
+    /// Maximum number of Spark Connect clients on shared servers, in the whole cluster.
+    #[key(default = "1000", one = |v| whole(v, 1, MAX_COUNT))]
+    pub client_sessions: u32,
+    /// Maximum number of streaming queries that run at once on each Spark server; they take no slots.
+    #[key(default = "20", one = |v| whole(v, 1, MAX_COUNT))]
+    pub streaming_queries: u32,
+    /// Maximum number of queued and running statements of one session; more are refused with 429.
+    #[key(default = "20000", one = |v| whole(v, 1, MAX_COUNT))]
+    pub statements_per_session: u32,
+    /// Maximum number of queued and running statements of one user; more are refused with 429.
+    #[key(default = "20000", one = |v| whole(v, 1, MAX_COUNT))]
+    pub statements_per_user: u32,
+    /// Longest time until a request is answered, long polls included; after it 504.
+    #[key(name = "request-seconds", default = "58", one = |v| seconds(v, 56))]
+    pub request_timeout: Duration,
+    /// A client that reads nothing of its answer for this time is disconnected.
+    #[key(name = "stalled-reader-seconds", default = "300", one = |v| seconds(v, 1))]
+    pub stalled_reader: Duration,
+}
+
+fn idle_timeout(value: &str) -> Result<Option<Duration>, Allowed> {
+    Ok(Some(minutes(value, 0, TEN_YEARS)?).filter(|time| !time.is_zero()))
+}
+
+fn insert_default_pool(pools: &mut BTreeMap<String, String>, user: &str, pool: &str) -> Stored {
+    pools.insert(user.to_owned(), read::<PoolName>(pool)?.to_string());
+    Ok(())
+}
+
+fn days(value: &str) -> Result<Duration, Allowed> {
+    whole(value, 1, 3_650).map(|days: u64| Duration::from_hours(days * 24))
+}
+
+/// Parses a share of a limit, such as `0.5`, and returns the share in thousandths.
+fn share(value: &str) -> Result<u16, Allowed> {
+    let share = ratio(value).ok().filter(|share| *share > 0);
+    share.ok_or_else(|| "a number from 0.001 to 1, such as 0.5".to_owned())
+}
