@@ -117,7 +117,8 @@ async fn a_public_node_requires_tokens_even_if_its_cluster_has_run_without() {
         ..Default::default()
     }))
     .await;
-    assert_eq!(node.service.view(|it| it.active_statements().count()), 1);
+    let job = libra_proto::types::JobId(1);
+    assert!(node.service.view(|it| it.statement(job).is_some()));
     let refused = node.client.get("/api/v1/statements").await;
     refused.assert_problem(401, "unauthenticated");
 }
