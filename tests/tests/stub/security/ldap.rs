@@ -384,8 +384,8 @@ async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
     let create = first.request(Method::POST, "/sessions").bearer_auth(&token);
     let created = first
         .send(create.json(&json!({"proxyUser": "dora"})))
-        .await?
-        .expect(&[201])?;
+        .await?;
+    created.expect(&[201])?;
     let session = created.header("location").context("no location")?;
 
     // These nodes have no answer of the directory yet. One needs Dora's groups, the other Bob's password too.
@@ -395,7 +395,7 @@ async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
         let request = livy.request(Method::GET, session);
         livy.send(request.basic_auth("bob", Some(secret)))
             .await?
-            .expect(&[200])
+            .json::<Value>(&[200])
     };
     let end_outage = async {
         for id in [2, 3] {
