@@ -16,7 +16,7 @@ use libra_service::{
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, Sender, invalid_request};
+use crate::call::{Call, Failure, LEADER_WAIT, Sender};
 use crate::codec::{Fields, Value, frame, kind};
 use crate::hive::{
     Handle, TGetInfoReq, TGetInfoResp, TGetInfoType, TGetInfoValue, THandleIdentifier,
@@ -191,7 +191,11 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         caller = service.act_for(caller, user).await?;
     }
     call.continue_as(&caller)?;
-    let username = call.request.field(2).text().unwrap_or_default();
+    let username = call
+        .request
+        .field(TOpenSessionReq::USERNAME)
+        .text()
+        .unwrap_or_default();
     service.check_client_name(&caller, "username", username)?;
 
     let named = opening.pool();
