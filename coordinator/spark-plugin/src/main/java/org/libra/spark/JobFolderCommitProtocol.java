@@ -9,7 +9,6 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -25,7 +24,6 @@ import org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtoc
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.PrivateMembers;
-import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.Folders;
@@ -373,7 +371,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Throws if this commit or its statement has lost a lock. That can happen even during a commit: an administrator can release a lock in Libra's lock registry.
+   * Throws if this commit or its statement has lost a lock. That can happen even during a commit:
+   * an administrator can release a lock in Libra's lock registry.
    */
   private void beforeStep() {
     try {

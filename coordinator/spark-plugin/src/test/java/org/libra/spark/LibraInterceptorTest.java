@@ -1,9 +1,7 @@
 package org.libra.spark;
 
-import org.libra.spark.protocol.CallRequest;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.spark.connect.proto.ConfigRequest;
@@ -13,8 +11,8 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.libra.spark.calls.CoordinatorCallHandler;
-import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
@@ -52,8 +50,11 @@ class LibraInterceptorTest {
 
   @Test
   void anUnknownCallAndAMissingArgumentAreRefusedByName() {
-    assertEquals(List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("2", "other"));
-    assertEquals(List.of("java.io.IOException: expected OperationKey, but got null"), ask("2", "reuse-report"));
+    assertEquals(
+        List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("2", "other"));
+    assertEquals(
+        List.of("java.io.IOException: expected OperationKey, but got null"),
+        ask("2", "reuse-report"));
   }
 
   /**
@@ -66,7 +67,12 @@ class LibraInterceptorTest {
     Metadata headers = new Metadata();
     headers.put(CoordinatorCallHandler.PLUGIN_CALL_HEADER, version);
     ConfigRequest.Builder request = ConfigRequest.newBuilder();
-    request.getOperationBuilder().getGetWithDefaultBuilder().addPairsBuilder().setKey(Protocol.CALL_KEY).setValue(Json.write(new CallRequest(call, null)));
+    request
+        .getOperationBuilder()
+        .getGetWithDefaultBuilder()
+        .addPairsBuilder()
+        .setKey(Protocol.CALL_KEY)
+        .setValue(Json.write(new CallRequest(call, null)));
     ServerCall.Listener<Object> listener =
         new LibraInterceptor().interceptCall(new Call(events), headers, null);
     listener.onMessage(request.build());

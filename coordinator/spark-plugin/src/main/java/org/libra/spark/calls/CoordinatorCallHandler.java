@@ -1,32 +1,12 @@
 package org.libra.spark.calls;
 
-import org.libra.spark.protocol.CallRequest;
-import java.io.IOException;
-import org.apache.spark.SparkContext;
-import org.apache.spark.SparkContext$;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
-import org.libra.spark.administration.GrantRequest;
-import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.SparkVersion;
-import org.libra.spark.locks.LockRegistries;
-import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.LockMessages;
-import org.libra.spark.protocol.PoolsAndRightsUpdate;
 import org.libra.spark.protocol.Protocol;
-import org.libra.spark.protocol.SessionMessages;
-import org.libra.spark.reuse.ResultReuse;
-import org.libra.spark.rights.CatalogLookupResult;
-import org.libra.spark.rights.OwnedObjects;
-import org.libra.spark.scheduler.CoreScheduler;
-import org.libra.spark.session.CatalogId;
-import org.libra.spark.session.SessionStates;
-import org.libra.spark.streams.RunningStreams;
-import org.libra.spark.usage.OperationTracker;
-import org.libra.spark.usage.ProfileCollector;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
@@ -37,7 +17,8 @@ import org.sparkproject.connect.grpc.Status;
  * Answers the calls that a coordinator makes to this plug-in. Spark does not see them.
  *
  * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link
- * #PLUGIN_CALL_HEADER}. Coordinators remove that header from the requests of clients. {@link CoordinatorCalls} lists the calls.
+ * #PLUGIN_CALL_HEADER}. Coordinators remove that header from the requests of clients. {@link
+ * CoordinatorCalls} lists the calls.
  */
 public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   public static final Metadata.Key<String> PLUGIN_CALL_HEADER =
@@ -72,9 +53,10 @@ public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
   @SuppressWarnings("unchecked")
   public void onHalfClose() {
     try {
-if (!version.equals(String.valueOf(Protocol.VERSION))) {
+      if (!version.equals(String.valueOf(Protocol.VERSION))) {
         String reason =
-            ("Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s:" + " start Spark with the plug-in of the coordinator's release.")
+            ("Libra's plug-in speaks protocol %s, but the coordinator speaks protocol %s:"
+                    + " start Spark with the plug-in of the coordinator's release.")
                 .formatted(Protocol.VERSION, version);
         call.close(
             Status.FAILED_PRECONDITION.withDescription(Protocol.VERSION_MISMATCH_PREFIX + reason),
@@ -98,7 +80,10 @@ if (!version.equals(String.valueOf(Protocol.VERSION))) {
     if (get.getPairsCount() != 1 || !get.getPairs(0).getKey().equals(Protocol.CALL_KEY)) {
       throw new IllegalArgumentException("expected GetWithDefault of " + Protocol.CALL_KEY);
     }
-    Object result = CoordinatorCalls.dispatch(Json.read(get.getPairs(0).getValue(), CallRequest.class));
-    return ConfigResponse.newBuilder().addPairs(KeyValue.newBuilder().setKey(Protocol.RESULT_KEY).setValue(Json.write(result))).build();
+    Object result =
+        CoordinatorCalls.dispatch(Json.read(get.getPairs(0).getValue(), CallRequest.class));
+    return ConfigResponse.newBuilder()
+        .addPairs(KeyValue.newBuilder().setKey(Protocol.RESULT_KEY).setValue(Json.write(result)))
+        .build();
   }
 }

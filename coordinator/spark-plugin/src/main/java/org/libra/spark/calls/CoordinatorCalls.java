@@ -1,33 +1,25 @@
 package org.libra.spark.calls;
 
-import org.libra.spark.protocol.SessionMessages.ChangesRequest;
-import org.libra.spark.protocol.SessionMessages.RestoreRequest;
-import org.libra.spark.protocol.LockMessages.RegistryResponse;
-import org.libra.spark.protocol.LockMessages.ProcessReport;
-import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.protocol.CallRequest.OperationKey;
-import org.libra.spark.protocol.CallRequest;
 import com.fasterxml.jackson.databind.JsonNode;
-import java.util.concurrent.Callable;
-import java.util.Set;
 import java.util.Map;
-import java.io.IOException;
+import java.util.Set;
+import java.util.concurrent.Callable;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
-import org.apache.spark.connect.proto.ConfigRequest;
-import org.apache.spark.connect.proto.ConfigResponse;
-import org.apache.spark.connect.proto.KeyValue;
 import org.libra.spark.administration.GrantRequest;
 import org.libra.spark.cancel.CancellableWrite;
-import org.libra.spark.common.Errors;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.protocol.CallRequest;
+import org.libra.spark.protocol.CallRequest.OperationKey;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.Json;
-import org.libra.spark.protocol.LockMessages;
+import org.libra.spark.protocol.LockMessages.ProcessReport;
+import org.libra.spark.protocol.LockMessages.RegistryResponse;
+import org.libra.spark.protocol.OperationsReport;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
-import org.libra.spark.protocol.Protocol;
-import org.libra.spark.protocol.SessionMessages;
+import org.libra.spark.protocol.SessionMessages.ChangesRequest;
+import org.libra.spark.protocol.SessionMessages.RestoreRequest;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.OwnedObjects;
@@ -37,35 +29,37 @@ import org.libra.spark.session.SessionStates;
 import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
-import org.sparkproject.connect.grpc.Metadata;
-import org.sparkproject.connect.grpc.ServerCall;
-import org.sparkproject.connect.grpc.Status;
 
 /** The calls that coordinators can make. {@code proto/plugin/README.md} describes each one. */
 public final class CoordinatorCalls {
-  private static final Map<String, Handler<JsonNode>> HANDLERS = Map.ofEntries(
-call("spark-version", SparkVersion::runtimeVersion),
-call("catalog-id", () -> CatalogId.of(context())),
-call("metastore-problem", () -> MetastoreProbe.problem(context())),
-call("cores", () -> CoreScheduler.of(context()).coresReport()),
-call("promises", () -> Promises.check(context())),
-call("push-state", PoolsAndRightsUpdate.class, state -> PushedPoolsAndRights.update(state, context())),
-call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
-call("operations", Long.class, CoordinatorCalls::operationsSince),
-call("running-tasks", () -> OperationTracker.runningTasks(context())),
-call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),
-call("stopped-write", OperationKey.class, key -> CancellableWrite.markCancelledAndGetStatus(key.joined())),
-call("reuse-report", OperationKey.class, key -> ResultReuse.reportFor(key.joined())),
-call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
-call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
-call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
-call("owned-objects", String.class, OwnedObjects::reportFor),
-call("views-by-owner", OwnedObjects::viewsByOwner),
-call("take-missing-rights", OperationTracker::takeMissingRights),
-call("open-session", RestoreRequest.class, SessionStates::restoreAndTrack),
-call("session-changes", ChangesRequest.class, SessionStates::changes));
+  private static final Map<String, Handler<JsonNode>> HANDLERS =
+      Map.ofEntries(
+          call("spark-version", SparkVersion::runtimeVersion),
+          call("catalog-id", () -> CatalogId.of(context())),
+          call("metastore-problem", () -> MetastoreProbe.problem(context())),
+          call("cores", () -> CoreScheduler.of(context()).coresReport()),
+          call("promises", () -> Promises.check(context())),
+          call(
+              "push-state",
+              PoolsAndRightsUpdate.class,
+              state -> PushedPoolsAndRights.update(state, context())),
+          call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
+          call("operations", Long.class, CoordinatorCalls::operationsSince),
+          call("running-tasks", () -> OperationTracker.runningTasks(context())),
+          call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),
+          call(
+              "stopped-write",
+              OperationKey.class,
+              key -> CancellableWrite.markCancelledAndGetStatus(key.joined())),
+          call("reuse-report", OperationKey.class, key -> ResultReuse.reportFor(key.joined())),
+          call("next-grant-request", () -> GrantRequest.pollNext().orElse(null)),
+          call("answer-grant", GrantMessages.Answer.class, CoordinatorCalls::answerGrant),
+          call("catalog-object", GrantMessages.Grant.class, CatalogLookupResult::lookUpObjectOf),
+          call("owned-objects", String.class, OwnedObjects::reportFor),
+          call("views-by-owner", OwnedObjects::viewsByOwner),
+          call("take-missing-rights", OperationTracker::takeMissingRights),
+          call("open-session", RestoreRequest.class, SessionStates::restoreAndTrack),
+          call("session-changes", ChangesRequest.class, SessionStates::changes));
 
   private interface Handler<T> {
     Object handle(T argument) throws Exception;
@@ -90,7 +84,8 @@ call("session-changes", ChangesRequest.class, SessionStates::changes));
     return Map.entry(name, argument -> handler.call());
   }
 
-  private static <T> Map.Entry<String, Handler<JsonNode>> call(String name, Class<T> type, Handler<T> handler) {
+  private static <T> Map.Entry<String, Handler<JsonNode>> call(
+      String name, Class<T> type, Handler<T> handler) {
     return Map.entry(name, argument -> handler.handle(Json.read(argument, type)));
   }
 

@@ -1,6 +1,5 @@
 package org.libra.spark.calls;
 
-import org.libra.spark.locks.LockRegistries;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -10,6 +9,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.PromiseReport;
 import org.libra.spark.reuse.UnknownExtensions;
 import org.libra.spark.rights.ConnectToken;

@@ -3,8 +3,8 @@ package org.libra.spark.launch;
 import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.util.List;
-import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.slf4j.Logger;
@@ -30,7 +30,8 @@ public final class BatchLockReporter {
   private BatchLockReporter() {}
 
   /**
-   * Starts the thread that reports the locks. Does nothing if the thread is already running, or if no coordinator has started this program.
+   * Starts the thread that reports the locks. Does nothing if the thread is already running, or if
+   * no coordinator has started this program.
    */
   public static synchronized void ensureStarted() {
     if (isStarted || System.getenv(VARIABLE) == null) {
@@ -44,14 +45,15 @@ public final class BatchLockReporter {
       throw new IllegalStateException("cannot read the certificates of Libra", error);
     }
     LockRegistryClient registry = LockRegistries.OF_PROCESS.withId(words[0]);
-LockRegistries.OF_PROCESS.requireForAllStatements();
+    LockRegistries.OF_PROCESS.requireForAllStatements();
     Thread thread = new Thread(() -> send(registry, coordinators, words[1]), "libra-locks");
     thread.setDaemon(true);
     thread.start();
     isStarted = true;
   }
 
-  private static void send(LockRegistryClient registry, CoordinatorClient coordinators, String path) {
+  private static void send(
+      LockRegistryClient registry, CoordinatorClient coordinators, String path) {
     RegistryResponse answer = null;
     boolean isCutOff = false;
     while (true) {

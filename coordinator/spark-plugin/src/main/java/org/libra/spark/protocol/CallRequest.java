@@ -8,11 +8,11 @@ import com.fasterxml.jackson.databind.JsonNode;
  * @param call the name of the call, which determines the types of its argument and result
  */
 public record CallRequest(String call, @MayBeAbsent JsonNode argument) {
-/** The ids of a Spark Connect session and of one of its operations. */
-public record OperationKey(String session, String operation) {
-  /** Returns {@code SESSION/OPERATION}, the key under which the plug-in tracks the operation. */
-  public String joined() {
-    return session + "/" + operation;
+  /** The ids of a Spark Connect session and of one of its operations. */
+  public record OperationKey(String session, String operation) {
+    /** Returns {@code SESSION/OPERATION}, the key under which the plug-in tracks the operation. */
+    public String joined() {
+      return session + "/" + operation;
+    }
   }
-}
 }

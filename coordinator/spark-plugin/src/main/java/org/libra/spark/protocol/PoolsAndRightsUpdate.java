@@ -37,6 +37,5 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
   }
 
   /** A user, with the groups and role that they had at their last login. */
-  public record User(
-      String name, List<String> groups, boolean isAdmin, boolean isDisabled) {}
+  public record User(String name, List<String> groups, boolean isAdmin, boolean isDisabled) {}
 }

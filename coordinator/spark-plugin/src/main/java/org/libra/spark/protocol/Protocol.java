@@ -1,6 +1,5 @@
 package org.libra.spark.protocol;
 
-import java.util.List;
 
 /**
  * The version, keys and headers of the protocol between coordinators and this plug-in. {@code
@@ -22,9 +21,7 @@ public final class Protocol {
    */
   public static final String VERSION_MISMATCH_PREFIX = "LIBRA_PLUGIN_MISMATCH: ";
 
-  /**
-   * The gRPC header with the id of the registry that has a statement's table locks.
-   */
+  /** The gRPC header with the id of the registry that has a statement's table locks. */
   public static final String REGISTRY_ID_HEADER = "libra-registry";
 
   /**

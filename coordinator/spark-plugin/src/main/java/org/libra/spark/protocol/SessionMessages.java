@@ -13,8 +13,8 @@ public final class SessionMessages {
    * Asks the plug-in to restore a session, and to track its changes from then on.
    *
    * @param user the session's user id in Spark Connect
-   * @param objectOwner the owner of the restored views and functions; empty for the user
-   *     that runs Spark
+   * @param objectOwner the owner of the restored views and functions; empty for the user that runs
+   *     Spark
    * @param isClone whether the entries come from another session that stays open
    * @param lastChangeNumber the sequence number of the session's latest change
    */

@@ -7,7 +7,8 @@ import java.util.Map;
 
 /**
  * The JSON formats of session objects, as stored in {@link SessionMessages.Entry#value}.
- * Coordinators treat them as opaque. They are stored in the registry, so they outlive the plug-in that wrote them.
+ * Coordinators treat them as opaque. They are stored in the registry, so they outlive the plug-in
+ * that wrote them.
  */
 public final class SessionObjectFormats {
   private SessionObjectFormats() {}
@@ -48,7 +49,8 @@ public final class SessionObjectFormats {
    * The request that created a view or a function. Either {@code sql} or {@code command} is set.
    *
    * @param command a serialized Spark Connect command
-   * @param fingerprint is used to check that replaying the request creates the same object; null for a function that needs no check
+   * @param fingerprint is used to check that replaying the request creates the same object; null
+   *     for a function that needs no check
    */
   public record RecordedCall(
       @MayBeAbsent String sql, @MayBeAbsent byte[] command, @MayBeAbsent Fingerprint fingerprint) {}

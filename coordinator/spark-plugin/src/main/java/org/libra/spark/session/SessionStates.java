@@ -1,6 +1,5 @@
 package org.libra.spark.session;
 
-import org.libra.spark.protocol.SessionMessages.RestoreResult;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -15,8 +14,8 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SessionStatus;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
-import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
+import org.libra.spark.protocol.SessionMessages.RestoreResult;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -85,7 +84,8 @@ public final class SessionStates {
         .removeIf(known -> known.eventManager().status() instanceof SessionStatus.Closed$);
     HANDED_OVER.keySet().retainAll(STATES.values());
     try {
-      return new RestoreResult(true, STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
+      return new RestoreResult(
+          true, STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
     } catch (RuntimeException error) {
       STATES.remove(holder);
       LOG.error("the state of a session is not kept", error);

@@ -2,16 +2,14 @@ package org.libra.spark.tables;
 
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
-import java.util.function.Supplier;
-import org.apache.hadoop.conf.Configuration;
-import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.LockWaits;
-import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.usage.OperationTracker;
 
 /**
- * A lock shared by all Spark servers and batches. It is taken in this process first, and then in Libra's registry.
+ * A lock shared by all Spark servers and batches. It is taken in this process first, and then in
+ * Libra's registry.
  *
  * <p>A process that stops responding loses the lock in the registry, unless it has called {@link
  * #beginPublishing}.
@@ -43,13 +41,9 @@ public final class ClusterLock implements AutoCloseable {
     return take(name, isExclusive, null);
   }
 
-  private static ClusterLock take(
-      String name,
-      boolean isExclusive,
-      LockRegistryClient registry)
+  private static ClusterLock take(String name, boolean isExclusive, LockRegistryClient registry)
       throws IOException {
-    if (registry != null
-        && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
+    if (registry != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
       throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
     }
     ClusterLock lock = new ClusterLock();
@@ -63,8 +57,7 @@ public final class ClusterLock implements AutoCloseable {
   }
 
   @SuppressWarnings("try")
-  private void acquire(
-      String name, boolean isExclusive, LockRegistryClient registry)
+  private void acquire(String name, boolean isExclusive, LockRegistryClient registry)
       throws IOException, InterruptedException {
     InProcessLocks.Handle handle = IN_PROCESS.newHandle(name, isExclusive);
     handle.take();

@@ -3,8 +3,6 @@ package org.libra.spark.tables;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.URI;
-import java.net.URLEncoder;
-import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -28,7 +26,6 @@ import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.Dataset$;
@@ -339,8 +336,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     return session.sessionState().catalog();
   }
 
-  private ClusterLock take(String table, boolean isExclusive)
-      throws IOException {
+  private ClusterLock take(String table, boolean isExclusive) throws IOException {
     if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
       return ClusterLock.takeInProcess(table, isExclusive);
     }

@@ -15,8 +15,8 @@ import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
-import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import scala.jdk.javaapi.CollectionConverters;
 

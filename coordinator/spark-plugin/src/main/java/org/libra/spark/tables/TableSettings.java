@@ -1,9 +1,9 @@
 package org.libra.spark.tables;
 
-import org.libra.spark.locks.LockRegistries;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.locks.LockRegistries;
 import scala.Tuple2;
 
 /**

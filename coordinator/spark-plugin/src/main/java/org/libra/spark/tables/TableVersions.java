@@ -25,8 +25,8 @@ import org.libra.spark.cancel.LockWaits;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.locks.FolderVersions;
-import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -79,7 +79,8 @@ public final class TableVersions {
       return null;
     }
     try {
-      FolderVersions.Version inRegistry = registry.versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
+      FolderVersions.Version inRegistry =
+          registry.versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
       if (inRegistry == null) {
         return null;
       }

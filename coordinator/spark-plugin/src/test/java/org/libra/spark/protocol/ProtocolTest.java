@@ -1,7 +1,5 @@
 package org.libra.spark.protocol;
 
-import org.libra.spark.calls.CoordinatorCalls;
-import java.util.Set;
 import static java.util.Map.entry;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -15,12 +13,14 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeSet;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.libra.spark.calls.CoordinatorCalls;
 
 /**
  * Compares the messages with the examples in {@code proto/plugin}. The coordinator's tests read the
@@ -51,8 +51,8 @@ class ProtocolTest {
           entry("session-changes", SessionMessages.Changes.class),
           entry("session-changes-request", SessionMessages.ChangesRequest.class),
           entry("session-opened", SessionMessages.RestoreResult.class),
-entry("call", CallRequest.class),
-entry("operation-key", CallRequest.OperationKey.class),
+          entry("call", CallRequest.class),
+          entry("operation-key", CallRequest.OperationKey.class),
           entry("session-open", SessionMessages.RestoreRequest.class),
           entry("reuse-request", ReuseMessages.Request.class),
           entry("reuse-report", ReuseMessages.Report.class),
@@ -72,7 +72,8 @@ entry("operation-key", CallRequest.OperationKey.class),
     try (Stream<Path> files = Files.list(EXAMPLES)) {
       return files
           .map(file -> file.getFileName().toString())
-          .filter(name -> name.endsWith(".json") && !Set.of("names.json", "calls.json").contains(name))
+          .filter(
+              name -> name.endsWith(".json") && !Set.of("names.json", "calls.json").contains(name))
           .map(name -> name.replace(".json", ""))
           .sorted()
           .toList();
@@ -103,9 +104,7 @@ entry("operation-key", CallRequest.OperationKey.class),
 
   @Test
   void keysAndHeadersAreThoseOfTheExample() throws IOException {
-    List<String> keys =
-        List.of(
-            Protocol.CALL_KEY, Protocol.RESULT_KEY);
+    List<String> keys = List.of(Protocol.CALL_KEY, Protocol.RESULT_KEY);
     List<String> headers =
         List.of(
             Protocol.PLUGIN_CALL_HEADER,
@@ -120,14 +119,7 @@ entry("operation-key", CallRequest.OperationKey.class),
             Protocol.REUSE_HEADER);
     assertEquals(
         example("names"),
-        TREES.valueToTree(
-            Map.of(
-                "protocol",
-                Protocol.VERSION,
-                "keys",
-                keys,
-                "headers",
-                headers)));
+        TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));
   }
 
   @ParameterizedTest

@@ -72,14 +72,20 @@ class SessionStatesTest {
   }
 
   private static ObjectNode request(String session) {
-    return JSON.createObjectNode().put("user", "ann").put("session", session).put("actAs", "ann").put("isClone", false).put("last", 0).set("entries", JSON.createArrayNode());
+    return JSON.createObjectNode()
+        .put("user", "ann")
+        .put("session", session)
+        .put("actAs", "ann")
+        .put("isClone", false)
+        .put("last", 0)
+        .set("entries", JSON.createArrayNode());
   }
 
   private static String sendOpen(JsonNode request) throws IOException {
-    SessionMessages.RestoreResult result = SessionStates.restoreAndTrack(
-        Json.read(request, SessionMessages.RestoreRequest.class));
-assertTrue(result.isTracked());
-return Json.write(result.notRestored());
+    SessionMessages.RestoreResult result =
+        SessionStates.restoreAndTrack(Json.read(request, SessionMessages.RestoreRequest.class));
+    assertTrue(result.isTracked());
+    return Json.write(result.notRestored());
   }
 
   private static SparkSession session(String id) {
@@ -126,8 +132,9 @@ return Json.write(result.notRestored());
 
   private JsonNode changes(String session, long since) throws Exception {
     return JSON.readTree(
-        Json.write(SessionStates.changes(
-            new SessionMessages.ChangesRequest("ann", session, since, null))));
+        Json.write(
+            SessionStates.changes(
+                new SessionMessages.ChangesRequest("ann", session, since, null))));
   }
 
   /** Restores the session on the other server. */
