@@ -1,6 +1,6 @@
 //! The replicated registry: the state that all coordinators share.
 //!
-//! - [`registry`]: the pure state machine.
+//! - [`registry`]: the pure state machine, the crate `libra-registry`.
 //! - [`Node`] and [`Handle`]: replicate the registry with Raft. They propose commands, read the registry, and
 //!   subscribe to changes.
 //! - [`Connector`] and [`RaftService`]: connections between nodes. The user of this crate opens and serves them.
@@ -22,7 +22,6 @@ mod metrics;
 mod network;
 mod node;
 mod options;
-pub mod registry;
 mod service;
 pub mod store;
 mod succession;
@@ -34,6 +33,7 @@ pub use error::{
 pub use events::{EventPage, Events, EventsError};
 pub use feed::{ChangeFeed, FeedEvent};
 pub use handle::{Handle, TakenSnapshot};
+pub use libra_registry as registry;
 pub use lock::DirLock;
 pub use metrics::{Formation, Member, Role, Status};
 pub use network::connector::{Connector, Dial, Dialer, InvalidAddress, endpoint};

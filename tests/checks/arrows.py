@@ -16,7 +16,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 # dependency.
 MAY_DECLARE = {
     "libra-proto": set(),
-    "libra-raft": {"libra-proto"},
+    "libra-registry": {"libra-proto"},
+    "libra-raft": {"libra-registry"},
     "libra-actors": {"libra-proto"},
     "libra-api": {"libra-proto"},
     "libra-doctor": {"libra-proto"},
@@ -103,7 +104,7 @@ PURE = [
     "proto/src/parameters/*.rs",
     "proto/src/types/**/*.rs",
     "raft/src/formation/decide.rs",
-    "raft/src/registry/**/*.rs",
+    "raft/registry/src/**/*.rs",
     "raft/src/succession.rs",
     "tests/src/scenarios/cancel/plan.rs",
     "tests/src/chaos/act.rs",

@@ -2,7 +2,7 @@
 //!
 //! One user can hold only a share of each limit (`libra.limits.user-share`), so that others always find room.
 //! Administrators can exceed a limit by a reserve. The registry does the same for the limits of the cluster, such as
-//! sessions: see `raft/src/registry/apply/limits.rs`.
+//! sessions: see `raft/registry/src/apply/limits.rs`.
 //!
 //! **Invariant:** what a request holds is free again when the request ends, for whatever reason.
 

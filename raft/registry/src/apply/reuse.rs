@@ -1,0 +1,200 @@
+//! Decides what becomes of a query that Spark has skipped: it gets a stored result, follows an equal query, or runs after all.
+//!
+//! **Invariant:** a statement gets only a whole result with its own query and key (I19 in `ARCHITECTURE.md`). A follower
+//! holds no slot, and follows only a statement that holds one.
+
+use libra_proto::registry::{
+    ReportReuse, ResultManifest, Reuse, ReuseReport, StatementRecord, StatementState, Submit,
+};
+use libra_proto::types::JobId;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::ends::{End, timeout_error};
+use super::{Outcome, Step, done, malformed};
+use crate::records::{has_intent, holds_slot};
+
+/// If a followed query leaves no result, one of its followers runs for the others. If that one fails too, all run.
+const MAX_SKIPS: u32 = 2;
+
+impl Step<'_> {
+    pub(super) fn new_reuse(&self, command: &Submit) -> Option<Box<Reuse>> {
+        let wanted = command
+            .reuse
+            .as_ref()
+            .filter(|_| self.registry.reuses_results())?;
+        Some(Box::new(Reuse {
+            query: wanted.query.clone(),
+            refusal: wanted.refusal.clone(),
+            skips_left: MAX_SKIPS,
+            ..Reuse::default()
+        }))
+    }
+
+    pub(super) fn report_reuse(&mut self, command: &ReportReuse) -> Outcome {
+        let job = JobId(command.job);
+        let report = command.report.as_ref().ok_or_else(|| malformed("report"))?;
+        let statement = self.statement(job)?;
+        self.session_at(&statement.session_id, command.epoch)?;
+        if !computes_result(statement) || statement.operation_id != command.operation_id {
+            return Ok(done(false));
+        }
+        if report.is_skipped {
+            if self
+                .registry
+                .reusable_result(statement, &report.key)
+                .is_some_and(|it| it.job == command.unreadable_job)
+            {
+                self.update_reuse(JobId(command.unreadable_job), |reuse| reuse.key.clear());
+            }
+            self.continue_skipped(job, report);
+        } else {
+            self.update_reuse(job, |reuse| reuse.refusal.clone_from(&report.refusal));
+            // Their results would be refused too, so they need not wait for each other.
+            for follower in self.followers_of(job) {
+                self.update_reuse(follower, |reuse| reuse.skips_left = 0);
+            }
+            self.release_followers(job);
+        }
+        Ok(done(true))
+    }
+
+    /// Records whether others may reuse the result with which the statement is about to end.
+    pub(super) fn record_key(&mut self, job: JobId, report: &ReuseReport) {
+        self.update_reuse(job, |reuse| {
+            if reuse.refusal.is_empty() {
+                reuse.key.clone_from(&report.key);
+                reuse.difference.clone_from(&report.difference);
+                reuse.refusal.clone_from(&report.refusal);
+            }
+        });
+    }
+
+    /// Gives the followers of a statement its result. If there is none, they are sent to Spark again.
+    pub(super) fn release_followers(&mut self, job: JobId) {
+        for follower in self.followers_of(job) {
+            let mut key = String::new();
+            self.update_reuse(follower, |reuse| {
+                reuse.followed_job = 0;
+                key = std::mem::take(&mut reuse.key);
+            });
+            if !self.take_result(follower, &key) {
+                self.renew_operation(follower);
+            }
+        }
+    }
+
+    fn continue_skipped(&mut self, job: JobId, report: &ReuseReport) {
+        if self.take_result(job, &report.key) {
+            return;
+        }
+        let Ok(statement) = self.statement(job) else {
+            return;
+        };
+        if statement.cancel_requested_at_ms != 0 {
+            return self.end(job, End::cancelled());
+        }
+        if has_intent(statement) {
+            return self.end(job, End::failed(timeout_error(statement)));
+        }
+        let equal = self.registry.running_statements().find(|it| {
+            it.operation_id == report.equal_operation && it.job != job.0 && computes_result(it)
+        });
+        let followed_job = equal.map_or(0, |it| it.job);
+        let operation_id = statement.operation_id.clone();
+        // The session may have left the statement behind on a drained server.
+        let endpoint = self
+            .session(&statement.session_id)
+            .map(|it| it.endpoint.clone())
+            .unwrap_or_default();
+        self.registry.update_statement(job, |statement| {
+            statement.waits_again = true;
+            statement.replicas.clear();
+            statement.endpoint = endpoint;
+            if statement.left_behind_in.take().is_some() {
+                statement.spark_session_id.clear();
+            }
+        });
+        self.update_reuse(job, |reuse| {
+            if reuse.first_operation_id.is_empty() {
+                reuse.first_operation_id = operation_id;
+            }
+            reuse.skips_left = reuse.skips_left.saturating_sub(1);
+            reuse.equal_operation_id.clone_from(&report.equal_operation);
+            if followed_job != 0 {
+                (reuse.followed_job, reuse.key) = (followed_job, report.key.clone());
+            }
+        });
+        if followed_job == 0 {
+            self.renew_operation(job);
+        }
+        self.release_followers(job);
+    }
+
+    /// Ends the statement with the stored result of this key. Returns false if there is none.
+    fn take_result(&mut self, job: JobId, key: &str) -> bool {
+        let statement = self.statement(job).ok();
+        let Some(source) = statement
+            .and_then(|it| self.registry.reusable_result(it, key))
+            .cloned()
+        else {
+            return false;
+        };
+        self.update_reuse(job, |reuse| {
+            (reuse.source_job, reuse.source_user) = (source.job, source.user.clone());
+        });
+        // Only the source says where the rows are, so that repair and cleaning see each file once.
+        let summary = source.result.as_ref().map(|it| ResultManifest {
+            schema: it.schema.clone(),
+            rows: it.rows,
+            bytes: it.bytes,
+            batches: it.batches,
+            ..ResultManifest::default()
+        });
+        self.end(job, End::succeeded(summary));
+        true
+    }
+
+    /// Spark never runs an operation id twice.
+    fn renew_operation(&mut self, job: JobId) {
+        self.registry.update_statement(job, |statement| {
+            // `apply` has no random numbers.
+            let next = uuid::Uuid::from_u128(xxh3_128(statement.operation_id.as_bytes()));
+            statement.operation_id = next.to_string();
+        });
+    }
+
+    fn followers_of(&self, job: JobId) -> Vec<JobId> {
+        let dependents = self
+            .registry
+            .index
+            .dependents
+            .get(&job.0)
+            .into_iter()
+            .flatten()
+            .copied();
+        dependents
+            .filter(|it| {
+                self.statement(*it)
+                    .is_ok_and(|it| it.followed_job().is_some())
+            })
+            .collect()
+    }
+
+    fn update_reuse(&mut self, job: JobId, change: impl FnOnce(&mut Reuse)) {
+        let mut session = String::new();
+        self.registry.update_statement(job, |statement| {
+            session.clone_from(&statement.session_id);
+            if let Some(reuse) = &mut statement.reuse {
+                change(reuse);
+            }
+        });
+        self.statement_changed(job, &session);
+    }
+}
+
+/// Whether Spark works on the statement now, and others may get its result.
+fn computes_result(statement: &StatementRecord) -> bool {
+    statement.state() == StatementState::Running
+        && holds_slot(statement)
+        && statement.active_reuse().is_some()
+}

@@ -1,0 +1,377 @@
+//! Keeps the state of Spark sessions, and continues sessions in other Spark sessions.
+//!
+//! Libra's plug-in in Spark reports what statements change in a session. When the Spark server is lost, the owner of the
+//! session opens another Spark session, and restores this state in it.
+
+use std::collections::BTreeSet;
+
+use libra_proto::events::{SessionWasReset, event};
+use libra_proto::registry::{
+    NoteSessionState, RejectionCode, ResetSession, SessionRecord, SessionState, SessionStateChange,
+    SessionStateRecord, StatementRecord, StatementSource,
+};
+use libra_proto::types::{ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
+use prost::Message as _;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::ends::End;
+use super::limits::Need;
+use super::sessions::replace_spark_session;
+use super::{Outcome, Step, done};
+use crate::error::reject;
+use crate::lost_state;
+use crate::records::{has_intent, holds_slot, waits_for_slot};
+
+/// Maximum size of the state of all sessions, in bytes. The state is in the memory of each node.
+const MAX_TOTAL_BYTES: u64 = 256 << 20;
+
+impl Step<'_> {
+    pub(super) fn note_session_state(&mut self, command: &NoteSessionState) -> Outcome {
+        self.session(&command.session_id)?;
+        let change = command.change.as_ref();
+        let changed = change.is_some_and(|it| self.change_session_state(&command.session_id, it));
+        Ok(done(changed))
+    }
+
+    /// Records a change of the session's state. Does nothing if a later change is known already, or if the session has
+    /// moved to another Spark session.
+    pub(super) fn change_session_state(&mut self, id: &str, change: &SessionStateChange) -> bool {
+        let is_present = self.session(id).is_ok_and(|session| {
+            session.keeps_state && session.spark_session_id == change.spark_session_id
+        });
+        let states = &self.registry.records.session_states;
+        let known = states.get(id).map(AsRef::as_ref);
+        if !is_present || known.is_some_and(|known| known.last >= change.last) {
+            return false;
+        }
+        let kept: BTreeSet<u64> = change.kept.iter().copied().collect();
+        let earlier = known.into_iter().flat_map(|known| &known.objects);
+        let earlier =
+            earlier.filter(|object| object.number <= change.since && kept.contains(&object.number));
+        let next = SessionStateRecord {
+            session_id: id.to_owned(),
+            last: change.last,
+            objects: earlier.chain(&change.objects).cloned().collect(),
+            too_large: change.too_large
+                || (change.since > 0 && known.is_some_and(|known| known.too_large)),
+        };
+        self.put_session_state(next);
+        self.session_changed(id);
+        true
+    }
+
+    /// Stores the state of a session. If the state is too large, drops its objects and marks it as `too_large`.
+    fn put_session_state(&mut self, mut state: SessionStateRecord) {
+        self.registry.remove_session_state(&state.session_id);
+        let bytes = state.encoded_len() as u64;
+        let has_room = self.has_room_for_state(&state.session_id, bytes);
+        if state.too_large || bytes > MAX_SESSION_STATE_BYTES || !has_room {
+            state.too_large = true;
+            state.objects.clear();
+        }
+        self.registry.put_session_state(state);
+    }
+
+    /// Whether a session's state of this size fits into the limit for all sessions, and into its user's share of it.
+    fn has_room_for_state(&self, id: &str, bytes: u64) -> bool {
+        let user = self.session(id).map_or("", |session| &session.user);
+        let need = Need {
+            code: RejectionCode::Unspecified,
+            subject: id,
+            user,
+            limit: MAX_TOTAL_BYTES,
+            taken: self.registry.session_state_bytes(),
+            amount: bytes,
+        };
+        let own = || {
+            let states = self.registry.records.session_states.values();
+            let own =
+                states.filter(|it| self.session(&it.session_id).is_ok_and(|it| it.user == user));
+            own.map(|state| state.encoded_len() as u64).sum()
+        };
+        self.registry.check_limit(&need, false, own).is_ok()
+    }
+
+    /// Records that a session was opened without a part of its state. Without that part, a statement could use the
+    /// wrong table. So waiting statements fail. Users who have no waiting statement get the error with their next
+    /// statement.
+    pub(super) fn lose_part_of_state(&mut self, id: &str, reason: &str) {
+        if let Some(state) = self.registry.records.session_states.get(id) {
+            let mut rest = SessionStateRecord::clone(state);
+            rest.too_large = false;
+            rest.objects.retain(|object| object.kind != LOST_OBJECT);
+            self.put_session_state(rest);
+        }
+        let now = self.now;
+        self.registry.update_session(id, |session| {
+            lost_state::record_partial_loss(session, reason, now);
+        });
+        for job in self.active_jobs(id) {
+            let waiting = self.statement(job).ok().filter(|it| waits_for_slot(it));
+            let Some(user) = waiting.map(|it| it.user.clone()) else {
+                continue;
+            };
+            self.end(job, End::failed(lost_state::refusal(reason, true)));
+            self.registry.amend_session(id, |session| {
+                lost_state::record_refusal(session, &user);
+            });
+        }
+    }
+
+    /// Copies the state of a session for its clone.
+    pub(super) fn copy_session_state(&mut self, from: &str, to: &str) {
+        if let Some(state) = self.registry.records.session_states.get(from) {
+            let mut copy = SessionStateRecord::clone(state);
+            to.clone_into(&mut copy.session_id);
+            self.put_session_state(copy);
+        }
+    }
+
+    /// Continues the session in another Spark session, which the owner has to open, perhaps on another endpoint.
+    pub(super) fn continue_session(&mut self, command: &ResetSession) -> Outcome {
+        let id = command.session_id.as_str();
+        let session = self.session(id)?;
+        if command.is_drain && !self.can_leave(command) {
+            return Err(reject(RejectionCode::NotIdle, id));
+        }
+        let (from, epoch) = (session.endpoint.clone(), session.epoch.saturating_add(1));
+        let to = if command.endpoint.is_empty() || command.endpoint == from {
+            from.clone()
+        } else {
+            self.check_takes_sessions(&command.endpoint, session.group())?;
+            command.endpoint.clone()
+        };
+        self.emit(event::Kind::SessionReset(SessionWasReset {
+            session_id: id.to_owned(),
+            reason: command.reason.clone(),
+            old_spark_session_id: command.old_spark_session_id.clone(),
+            continues_on: to.clone(),
+        }));
+        self.continue_statements(command, &to);
+        let now = self.now;
+        self.set_session_state(id, SessionState::Starting, |session| {
+            let (next, reason) = (&command.new_spark_session_id, command.reason.clone());
+            replace_spark_session(session, next, reason, &to, now);
+            session.epoch = epoch;
+        });
+        Ok(done(true))
+    }
+
+    /// Whether the session can leave a Spark server that works. Each statement that was started there must be left
+    /// behind, or must only read: a write may have reached the server although the command does not list it.
+    fn can_leave(&self, command: &ResetSession) -> bool {
+        let jobs = self.active_jobs(&command.session_id).into_iter();
+        jobs.filter_map(|job| self.statement(job).ok()).all(|it| {
+            waits_for_slot(it)
+                || it.left_behind_in.is_some()
+                || command.left_behind.contains(&it.job)
+                || (only_reads(it) && !has_intent(it))
+        })
+    }
+
+    /// Lets the session's statements continue on the endpoint `to`. If the old server is lost, a statement that may have
+    /// changed data ends instead, because its outcome is unknown.
+    pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
+        let session = self.session(&command.session_id);
+        let incarnation = session.ok().and_then(|it| it.incarnation.clone());
+        let last_change = self.last_state_change(&command.session_id);
+        for job in self.active_jobs(&command.session_id) {
+            let Ok(statement) = self.statement(job) else {
+                continue;
+            };
+            let runs = !waits_for_slot(statement);
+            // A follower can have got its result in an earlier round of this loop.
+            if statement.left_behind_in.is_some() || statement.state().has_ended() {
+                continue;
+            }
+            if runs && command.is_drain && command.left_behind.contains(&job.0) {
+                self.registry.update_statement(job, |statement| {
+                    statement.left_behind_in = incarnation.clone().map(Box::new);
+                    statement.left_at_change = last_change;
+                });
+                self.statement_changed(job, &command.session_id);
+                continue;
+            }
+            let was_sent = !command.is_drain && !command.never_sent.contains(&job.0);
+            if runs && was_sent && !may_run_again(statement) {
+                let moves = statement.endpoint != to;
+                self.end(job, server_lost(&command.reason));
+                if moves {
+                    // The old server does not answer, but may still run the statement.
+                    self.keep_slot(job);
+                }
+                continue;
+            }
+            self.registry.update_statement(job, |statement| {
+                statement.has_run_again |= runs && was_sent;
+                statement.waits_again |= runs;
+                statement.replicas.clear();
+                to.clone_into(&mut statement.endpoint);
+                statement.spark_session_id.clear();
+            });
+            self.statement_changed(job, &command.session_id);
+            self.release_followers(job);
+        }
+        self.update_turns();
+    }
+
+    /// Lets only one statement of a server group run again at a time. Otherwise a query that ends its Spark server
+    /// would end the next server too, and the other queries of the first server would lose their only second run. This
+    /// holds for shared servers: an exclusive one serves only one session.
+    pub(super) fn update_turns(&mut self) {
+        let group = |it: &StatementRecord| {
+            let session = self.session(&it.session_id).ok()?;
+            let is_shared =
+                session.is_parked() || self.registry.shared_server(&it.endpoint).is_some();
+            is_shared.then(|| session.group())
+        };
+        let repeated = self.registry.running_statements();
+        let repeated: Vec<_> = repeated
+            .filter(|it| it.has_run_again && group(it).is_some())
+            .collect();
+        let running = repeated.iter().filter(|it| holds_slot(it));
+        let taken: BTreeSet<_> = running.map(|it| group(it)).collect();
+        let changed = repeated
+            .into_iter()
+            .filter(|it| it.waits_for_turn != (it.waits_again && taken.contains(&group(it))));
+        let changed: Vec<_> = changed
+            .map(|it| (JobId(it.job), it.session_id.clone()))
+            .collect();
+        for (job, session) in changed {
+            self.registry
+                .update_statement(job, |it| it.waits_for_turn = !it.waits_for_turn);
+            self.statement_changed(job, &session);
+        }
+    }
+
+    /// Like [`Self::end_left_behind`], for a server that is lost. Queries run again where the session is now, unless a
+    /// later statement may have changed what their text means.
+    pub(super) fn lose_left_behind(
+        &mut self,
+        id: &str,
+        reason: &str,
+        is_lost: impl Fn(&StatementRecord) -> bool,
+    ) -> bool {
+        let session = self.session(id).ok();
+        // The new epoch would lose the rows that go straight to a client on another server.
+        let may_stream = self.registry.running_statements().any(|it| {
+            it.session_id == id
+                && !it.waits_again
+                && !is_lost(it)
+                && matches!(
+                    it.source(),
+                    StatementSource::Flight | StatementSource::Thrift
+                )
+        });
+        let Some(session) =
+            session.filter(|it| it.keeps_state && it.state().is_live() && !may_stream)
+        else {
+            return self.end_left_behind(id, reason, is_lost);
+        };
+        let (endpoint, last_change) = (session.endpoint.clone(), self.last_state_change(id));
+        let mut queries = self.active_jobs(id);
+        queries.retain(|job| {
+            self.statement(*job).is_ok_and(|it| {
+                it.left_behind_in.is_some()
+                    && is_lost(it)
+                    && may_run_again(it)
+                    && it.left_at_change == last_change
+            })
+        });
+        for job in &queries {
+            self.registry.update_statement(*job, |it| {
+                (it.has_run_again, it.waits_again, it.left_behind_in) = (true, true, None);
+                it.replicas.clear();
+                it.endpoint.clone_from(&endpoint);
+                it.spark_session_id.clear();
+            });
+            self.statement_changed(*job, id);
+            self.release_followers(*job);
+        }
+        self.update_turns();
+        let has_changed = self.end_left_behind(id, reason, is_lost) || !queries.is_empty();
+        if has_changed {
+            // The new epoch ends the runners that still wait for the lost server.
+            self.registry
+                .update_session(id, |it| it.epoch = it.epoch.saturating_add(1));
+            self.session_changed(id);
+        }
+        has_changed
+    }
+
+    /// The number of the last change of the session's state.
+    fn last_state_change(&self, id: &str) -> u64 {
+        let state = self.registry.records.session_states.get(id);
+        state.map_or(0, |it| it.last)
+    }
+
+    /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns
+    /// whether there were any.
+    pub(super) fn end_left_behind(
+        &mut self,
+        id: &str,
+        reason: &str,
+        is_lost: impl Fn(&StatementRecord) -> bool,
+    ) -> bool {
+        let mut jobs = self.active_jobs(id);
+        jobs.retain(|job| {
+            self.statement(*job)
+                .is_ok_and(|it| it.left_behind_in.is_some() && is_lost(it))
+        });
+        for job in &jobs {
+            self.end(*job, server_lost(reason));
+            self.keep_slot(*job);
+        }
+        !jobs.is_empty()
+    }
+
+    /// Continues the client sessions that ran in the application of the session `host`. The host's next application
+    /// takes them over. A client session fails if its state is not kept.
+    pub(super) fn continue_guests(&mut self, host: &str, reason: &str) {
+        for (session_id, epoch) in self.guests(host) {
+            let Ok(session) = self.session(&session_id) else {
+                continue;
+            };
+            if !session.keeps_state {
+                self.fail_guest(session_id, epoch, reason);
+                continue;
+            }
+            // This cannot fail: the session is live, and stays on its endpoint.
+            let _ = self.continue_session(&reset_of(session, reason));
+        }
+    }
+}
+
+/// The command that gives a session its next Spark session on the same endpoint.
+pub(super) fn reset_of(session: &SessionRecord, reason: &str) -> ResetSession {
+    // `apply` has no random numbers.
+    let next = uuid::Uuid::from_u128(xxh3_128(session.spark_session_id.as_bytes()));
+    ResetSession {
+        session_id: session.session_id.clone(),
+        epoch: session.epoch,
+        old_spark_session_id: session.spark_session_id.clone(),
+        new_spark_session_id: next.to_string(),
+        reason: reason.to_owned(),
+        ..ResetSession::default()
+    }
+}
+
+fn server_lost(reason: &str) -> End {
+    End::failed(ErrorClass::OutcomeUnknown.error(format!(
+        "the Spark server was lost while the statement ran, so it may or may not have changed data: {reason}"
+    )))
+}
+
+/// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
+fn may_run_again(statement: &StatementRecord) -> bool {
+    // A Thrift client that has got rows of the first run must not go on with those of a second one.
+    only_reads(statement)
+        && statement.cursor.is_none()
+        && !statement.has_run_again
+        && !has_intent(statement)
+}
+
+fn only_reads(statement: &StatementRecord) -> bool {
+    let forwarded = statement.forwarded.as_ref();
+    statement.only_reads || forwarded.is_some_and(|it| it.only_reads)
+}

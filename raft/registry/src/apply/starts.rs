@@ -1,0 +1,143 @@
+//! Starts and cancels statements, and ends them when they exceed a limit.
+
+use libra_proto::registry::{
+    Cancel, CancelStatements, JobList, StartStatements, StatementState, TimeOut, applied,
+};
+use libra_proto::types::{BatchId, JobId};
+
+use super::ends::{End, may_become, timeout_error};
+use super::{Outcome, Step};
+use crate::records::{abandoned_ms, deadline_ms, has_intent, waits_for_slot};
+
+impl Step<'_> {
+    /// Starts those of the proposed statements that may start now (invariant I7 in `ARCHITECTURE.md`). The proposal of
+    /// the scheduler may be out of date.
+    pub(super) fn start_statements(&mut self, command: &StartStatements) -> Outcome {
+        let jobs = command.jobs.iter().copied();
+        let jobs = jobs.filter(|job| self.start(JobId(*job))).collect();
+        Ok(applied::Result::Jobs(JobList { jobs }))
+    }
+
+    fn start(&mut self, job: JobId) -> bool {
+        let Ok(statement) = self.statement(job) else {
+            return false;
+        };
+        let waits_again = statement.waits_again;
+        if !self.registry.may_start(statement)
+            || !(waits_again || may_become(statement, StatementState::Running))
+        {
+            return false;
+        }
+        let Ok(session) = self.session(&statement.session_id) else {
+            return false;
+        };
+        let Some(incarnation) = &session.incarnation else {
+            return false;
+        };
+        let id = statement.session_id.clone();
+        let spark_session_id = incarnation.spark_session_id.clone();
+        let replicas = self.registry.replicas_for(job, session.owner_node, &[]);
+        let now = self.now;
+        self.registry.update_statement(job, |statement| {
+            statement.set_state(StatementState::Running);
+            statement.waits_again = false;
+            statement.started_at_ms = now;
+            statement.spark_session_id = spark_session_id;
+            statement.replicas = replicas;
+        });
+        self.statement_changed(job, &id);
+        if waits_again {
+            self.update_turns();
+        } else {
+            self.emit_start(job, false);
+        }
+        true
+    }
+
+    pub(super) fn cancel(&mut self, command: &Cancel) -> Outcome {
+        let job = JobId(command.job);
+        self.statement(job)?;
+        self.cancel_one(job);
+        self.statement(job).cloned().map(applied::Result::Statement)
+    }
+
+    /// Cancels many statements with one log entry, to keep the log short.
+    pub(super) fn cancel_statements(&mut self, command: &CancelStatements) -> Outcome {
+        let mut cancelled = Vec::new();
+        for job in &command.jobs {
+            let active = self.statement(JobId(*job));
+            if active.is_ok_and(|statement| !statement.state().has_ended()) {
+                self.cancel_one(JobId(*job));
+                cancelled.push(*job);
+            }
+        }
+        Ok(applied::Result::Jobs(JobList { jobs: cancelled }))
+    }
+
+    /// Cancels a statement. A queued statement ends at once. For a running statement, this only records that its owner
+    /// must stop it.
+    pub(super) fn cancel_one(&mut self, job: JobId) {
+        let now = self.now;
+        let Ok(statement) = self.statement(job) else {
+            return;
+        };
+        if statement.state().has_ended() || statement.cancel_requested_at_ms != 0 {
+            return;
+        }
+        let waits = waits_for_slot(statement);
+        let id = statement.session_id.clone();
+        let requester = self.requester();
+        self.registry.update_statement(job, |statement| {
+            statement.cancel_requested_at_ms = now;
+            statement.cancelled_by = requester;
+        });
+        self.statement_changed(job, &id);
+        if waits {
+            self.end(job, End::cancelled());
+        }
+    }
+
+    pub(super) fn time_out(&mut self, command: &TimeOut) -> Outcome {
+        let jobs = command.jobs.iter().map(|job| (*job, 0));
+        let reads = command.reads.iter().map(|read| (read.job, read.bytes));
+        let jobs = jobs
+            .chain(reads)
+            .filter(|(job, read_bytes)| self.time_out_one(JobId(*job), *read_bytes));
+        let jobs = jobs.map(|(job, _)| job).collect();
+        for batch in &command.batches {
+            self.time_out_batch(BatchId(*batch));
+        }
+        Ok(applied::Result::Jobs(JobList { jobs }))
+    }
+
+    fn time_out_one(&mut self, job: JobId, read_bytes: u64) -> bool {
+        let now = self.now;
+        let Ok(statement) = self.statement(job) else {
+            return false;
+        };
+        let overdue = deadline_ms(statement).is_some_and(|deadline| deadline <= now);
+        let exceeded_limit = self.registry.exceeded_limit(statement, now, read_bytes);
+        if statement.state().has_ended()
+            || has_intent(statement)
+            || !(overdue || exceeded_limit.is_some())
+        {
+            return false;
+        }
+        if abandoned_ms(statement).is_some_and(|at| at <= now) {
+            self.cancel_one(job);
+            return true;
+        }
+        let waits = waits_for_slot(statement);
+        let id = statement.session_id.clone();
+
+        self.registry.update_statement(job, |statement| {
+            statement.timed_out_at_ms = now;
+            statement.exceeded_limit = exceeded_limit;
+        });
+        self.statement_changed(job, &id);
+        if waits && let Ok(statement) = self.statement(job) {
+            self.end(job, End::failed(timeout_error(statement)));
+        }
+        true
+    }
+}

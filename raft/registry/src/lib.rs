@@ -1,0 +1,53 @@
+//! The replicated registry: the state that all nodes share, and `apply`, the only function that changes it.
+//!
+//! [`Registry::apply`] takes log entries in order. All other public functions only read. A snapshot contains the
+//! records ([`libra_proto::registry`]). The indexes are derived from the records, and are built again when a snapshot
+//! is restored.
+//!
+//! **Invariant:** PURE. No runtime, no consensus library, no disk, no clock, no randomness and no hash map: the
+//! same entries in the same order give the same state on every node, byte for byte.
+
+mod apply;
+mod batch_index;
+mod batches;
+mod cluster;
+mod copies;
+mod default_sessions;
+mod demand;
+mod error;
+mod idempotency;
+mod index_maps;
+mod indexes;
+mod locks;
+mod lost_state;
+mod placement;
+mod pool_limits;
+mod queries;
+mod records;
+mod reserves;
+mod retention;
+mod reuse;
+mod revive;
+mod servers;
+mod snapshot;
+mod state;
+mod statement_limits;
+mod update;
+mod users;
+mod waiting;
+
+#[cfg(any(test, feature = "simulation"))]
+mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use apply::UnsupportedLevel;
+pub use batches::{MissingCopy, WAITS_FOR_ANSWER};
+pub use cluster::{UnderReplicated, UnderReplicatedPage};
+pub use default_sessions::{default_session_name, is_shared_default};
+pub use error::RestoreError;
+pub use queries::{PoolLoad, StatementCounts, Totals};
+pub use records::{FEATURE_LEVEL, SHARED_SESSION, holds_slot, session_key};
+pub use servers::SessionDemand;
+pub use state::Registry;
+pub use waiting::{WaitReason, Waiting};

@@ -1,0 +1,572 @@
+//! Batches and uploaded files.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::snapshot_record::Entity;
+use libra_proto::registry::*;
+use libra_proto::types::{BatchId, ErrorClass};
+
+use super::bench::*;
+use super::moves::Move;
+use super::nodes_bench::register;
+use crate::Registry;
+
+const SECRET: [u8; 2] = [1, 2];
+
+fn bench() -> Bench {
+    let mut bench = Bench::new(Mode::Shared, 1);
+    for id in [1, 2] {
+        bench.done(register(id, "boot"));
+    }
+    bench
+}
+
+fn submit_file(file: &str) -> SubmitBatch {
+    SubmitBatch {
+        user: "ann".to_owned(),
+        pool: "default".to_owned(),
+        program: Some(BatchProgram {
+            file: file.to_owned(),
+            ..BatchProgram::default()
+        }),
+        ..SubmitBatch::default()
+    }
+}
+
+fn accepted(bench: &mut Bench, submit: SubmitBatch) -> (u64, bool) {
+    match bench.done(Kind::SubmitBatch(submit)) {
+        applied::Result::SubmittedBatch(it) => (it.batch.unwrap().batch, it.replayed),
+        other => panic!("no batch: {other:?}"),
+    }
+}
+
+fn launch(batch: u64, attempt: u32, secret: &[u8]) -> Kind {
+    let launch = BatchLaunch {
+        attempt,
+        secret_hash: secret.to_vec(),
+        ..BatchLaunch::default()
+    };
+    Kind::LaunchBatch(LaunchBatch {
+        batch,
+        launch: Some(launch),
+    })
+}
+
+fn admit(batch: u64, process: &str, secret: &[u8]) -> Kind {
+    Kind::AdmitDriver(AdmitDriver {
+        batch,
+        process_id: process.to_owned(),
+        secret_hash: secret.to_vec(),
+    })
+}
+
+fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind {
+    Kind::EndBatch(EndBatch {
+        batch,
+        process_id: process.to_owned(),
+        attempt: 1,
+        exit_code: Some(i32::from(error.is_some())),
+        error: error.map(|class| class.error("x")),
+        log_length: 7,
+        log_nodes: vec![1],
+        ..EndBatch::default()
+    })
+}
+
+fn record(bench: &Bench, batch: u64) -> &BatchRecord {
+    bench.registry.batch(BatchId(batch)).unwrap()
+}
+
+fn state(bench: &Bench, batch: u64) -> (BatchState, &str) {
+    let record = record(bench, batch);
+    let error = record.error.as_ref();
+    let class = error.map_or("", |error| error.error_class.as_str());
+    (record.state(), class)
+}
+
+/// Accepts a batch, and admits the driver `d`.
+fn running(bench: &mut Bench) -> u64 {
+    let (batch, _) = accepted(bench, submit_file("/a.py"));
+    bench.done(launch(batch, 1, &SECRET));
+    bench.done(admit(batch, "d", &SECRET));
+    batch
+}
+
+/// I14.
+#[test]
+fn only_the_first_driver_is_ever_admitted() {
+    let mut bench = bench();
+    let (batch, _) = accepted(&mut bench, submit_file("/a.py"));
+    let refused = RejectionCode::DriverRefused;
+    assert_eq!(bench.code(admit(batch, "d", &SECRET)), refused, "queued");
+    bench.done(launch(batch, 1, &[9]));
+    assert!(!bench.changed(launch(batch, 1, &[9])), "repeated");
+    // The answer of the cluster manager was lost, so the driver is launched again.
+    bench.done(launch(batch, 2, &SECRET));
+    assert_eq!(
+        bench.code(admit(batch, "late", &[9])),
+        refused,
+        "old secret"
+    );
+    bench.done(admit(batch, "first", &SECRET));
+    assert_eq!(bench.code(admit(batch, "second", &SECRET)), refused);
+    bench.done(admit(batch, "first", &SECRET));
+    assert_eq!(state(&bench, batch).0, BatchState::Running);
+    let launched = launch(batch, 3, &SECRET);
+    assert_eq!(bench.code(launched), RejectionCode::BatchHasDriver);
+    assert_eq!(bench.code(end(batch, "second", None)), refused);
+    assert_eq!(
+        bench.code(end(batch, "", Some(ErrorClass::Timeout))),
+        refused
+    );
+
+    bench.done(end(batch, "first", None));
+    assert!(!bench.changed(end(batch, "first", Some(ErrorClass::ProgramFailed))));
+    assert_eq!(state(&bench, batch), (BatchState::Succeeded, ""));
+    assert_eq!(bench.code(admit(batch, "third", &SECRET)), refused);
+    let log = record(&bench, batch).log.clone().unwrap();
+    assert_eq!((log.length, log.holders.len()), (7, 1));
+}
+
+#[test]
+fn the_name_of_a_driver_can_come_after_its_admission() {
+    let mut bench = bench();
+    let (batch, _) = accepted(&mut bench, submit_file("/a.py"));
+    bench.done(launch(batch, 1, &SECRET));
+    let other = bench.code(launch(batch, 1, &[9]));
+    assert_eq!(other, RejectionCode::IllegalTransition, "of another leader");
+    bench.done(admit(batch, "first", &SECRET));
+    let named = |name: &str, secret: &[u8]| {
+        let launch = BatchLaunch {
+            attempt: 1,
+            secret_hash: secret.to_vec(),
+            submission: name.to_owned(),
+            ..BatchLaunch::default()
+        };
+        Kind::LaunchBatch(LaunchBatch {
+            batch,
+            launch: Some(launch),
+        })
+    };
+    let has_driver = RejectionCode::BatchHasDriver;
+    assert_eq!(bench.code(named("other", &[9])), has_driver);
+    bench.done(named("driver-1", &SECRET));
+    assert_eq!(bench.code(named("driver-2", &SECRET)), has_driver);
+    let launch = record(&bench, batch).launch.clone().unwrap();
+    assert_eq!(launch.submission, "driver-1");
+}
+
+#[test]
+fn a_key_gives_the_same_batch_also_after_its_record_is_gone() {
+    let mut bench = bench();
+    let keyed = |hash: u8| SubmitBatch {
+        idempotency_key: "p\nk".to_owned(),
+        idempotency_body_hash: vec![hash],
+        ..submit_file("/a.py")
+    };
+    assert_eq!(accepted(&mut bench, keyed(1)), (1, false));
+    assert_eq!(accepted(&mut bench, keyed(1)), (1, true));
+    let mismatch = RejectionCode::IdempotencyMismatch;
+    assert_eq!(bench.code(Kind::SubmitBatch(keyed(2))), mismatch);
+    bench.done(Kind::CancelBatch(CancelBatch { batch: 1 }));
+    bench.now += 20_000;
+    let old = bench.registry.retirable_batches(bench.now, 10);
+    assert_eq!(old, [BatchId(1)]);
+    let retire = Retire {
+        batches: vec![1],
+        ..Retire::default()
+    };
+    assert!(bench.changed(Kind::Retire(retire)));
+    assert_eq!(accepted(&mut bench, keyed(1)), (1, true));
+    assert_eq!(bench.code(Kind::SubmitBatch(keyed(2))), mismatch);
+    let statement = Submit {
+        idempotency_key: "p\nk".to_owned(),
+        idempotency_body_hash: vec![1],
+        ..submit_to("default", "default", "op")
+    };
+    assert_eq!(bench.code(Kind::Submit(statement)), mismatch);
+    assert_eq!(
+        accepted(&mut bench, submit_file("/a.py")),
+        (2, false),
+        "no number twice"
+    );
+}
+
+#[test]
+fn no_more_drivers_start_than_allowed() {
+    let mut bench = bench();
+    for _ in 0..5 {
+        accepted(&mut bench, submit_file("/a.py"));
+    }
+    for batch in 1..=4 {
+        bench.done(launch(batch, 1, &SECRET));
+    }
+    let refusal = bench.refused(launch(5, 1, &SECRET));
+    assert_eq!(refusal.code(), RejectionCode::TooManyBatches);
+    assert_eq!(refusal.limit, 4);
+    bench.done(launch(4, 2, &SECRET));
+    bench.done(end(1, "", Some(ErrorClass::SparkUnreachable)));
+    bench.done(launch(5, 1, &SECRET));
+    let in_use = Kind::DeletePool(DeletePool {
+        name: "narrow".to_owned(),
+    });
+    let narrow = SubmitBatch {
+        pool: "narrow".to_owned(),
+        ..submit_file("/a.py")
+    };
+    let (last, _) = accepted(&mut bench, narrow);
+    assert_eq!(bench.code(in_use.clone()), RejectionCode::PoolInUse);
+    bench.done(Kind::CancelBatch(CancelBatch { batch: last }));
+    bench.done(in_use);
+}
+
+/// Submits a batch of this user.
+fn accepted_of(bench: &mut Bench, user: &str) -> u64 {
+    let submit = SubmitBatch {
+        user: user.to_owned(),
+        ..submit_file("/a.py")
+    };
+    accepted(bench, submit).0
+}
+
+#[test]
+fn a_user_leaves_drivers_to_others_who_wait() {
+    let mut bench = bench();
+    let settings = Settings {
+        user_share: 500,
+        ..settings(Mode::Shared, 1)
+    };
+    bench.done(put_settings(settings, 1));
+    for (batch, user) in [(1, "ann"), (2, "ann"), (3, "ann"), (4, "ann"), (5, "bob")] {
+        assert_eq!(accepted_of(&mut bench, user), batch);
+    }
+    bench.done(launch(1, 1, &SECRET));
+    bench.done(launch(2, 1, &SECRET));
+    let live = |bench: &Bench| -> Vec<u64> {
+        let live = bench.registry.live_batches();
+        live.map(|batch| batch.batch).collect()
+    };
+    assert_eq!(live(&bench), [1, 2, 5]);
+    let refused = bench.code(launch(3, 1, &SECRET));
+    assert_eq!(refused, RejectionCode::TooManyBatches);
+    bench.done(launch(2, 2, &SECRET));
+    bench.done(launch(5, 1, &SECRET));
+    assert_eq!(live(&bench), [1, 2, 3, 4, 5], "nobody else waits");
+    bench.done(launch(3, 1, &SECRET));
+}
+
+/// Launches a driver that finds no machine.
+fn waits(batch: u64, at_ms: u64) -> Kind {
+    waits_for(batch, at_ms, "memory")
+}
+
+fn waits_for(batch: u64, at_ms: u64, what: &str) -> Kind {
+    let launch = BatchLaunch {
+        attempt: 1,
+        at_ms,
+        secret_hash: SECRET.to_vec(),
+        waits_for: what.to_owned(),
+        ..BatchLaunch::default()
+    };
+    Kind::LaunchBatch(LaunchBatch {
+        batch,
+        launch: Some(launch),
+    })
+}
+
+fn unplaced(bench: &Bench, since_ms: u64) -> Vec<u64> {
+    let unplaced = bench.registry.unplaced_batches(since_ms);
+    unplaced.iter().map(|batch| batch.batch).collect()
+}
+
+#[test]
+fn one_large_driver_without_a_machine_does_not_block_others_forever() {
+    let mut bench = bench();
+    accepted_of(&mut bench, "ann");
+    bench.done(waits(1, 1_000));
+    let submitted_ms = bench.now + 5_000;
+    bench.now = submitted_ms;
+    accepted_of(&mut bench, "bob");
+    assert_eq!(
+        unplaced(&bench, submitted_ms - 1),
+        [0_u64; 0],
+        "it may still start"
+    );
+    assert_eq!(unplaced(&bench, submitted_ms + 1_000), [1]);
+    bench.done(waits_for(1, 1_000, crate::WAITS_FOR_ANSWER));
+    let during_outage = unplaced(&bench, submitted_ms + 1_000);
+    assert_eq!(during_outage, [0_u64; 0], "an outage fails no batch");
+}
+
+#[test]
+fn drivers_without_a_machine_do_not_block_others_forever() {
+    let mut bench = bench();
+    for batch in 1..=4 {
+        accepted_of(&mut bench, "ann");
+        bench.done(waits(batch, 1_000 + batch));
+    }
+    assert_eq!(unplaced(&bench, 2_000), [0_u64; 0], "nobody waits for them");
+    accepted_of(&mut bench, "bob");
+    assert_eq!(unplaced(&bench, 1_000), [0_u64; 0], "too early");
+    assert_eq!(unplaced(&bench, 2_000), [1], "one place is enough");
+    accepted_of(&mut bench, "bob");
+    assert_eq!(unplaced(&bench, 1_002), [1, 2]);
+
+    bench.now = 3_000;
+    bench.done(admit(4, "d", &SECRET));
+    assert_eq!(unplaced(&bench, 2_000), [0_u64; 0], "a program runs");
+    bench.done(end(4, "d", None));
+    bench.done(launch(5, 1, &SECRET));
+    assert_eq!(
+        unplaced(&bench, 2_000),
+        [0_u64; 0],
+        "its memory is free now"
+    );
+    assert_eq!(unplaced(&bench, 3_001), [1]);
+}
+
+#[test]
+fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
+    let mut bench = bench();
+    let cancel = |batch| Kind::CancelBatch(CancelBatch { batch });
+    let (queued, _) = accepted(&mut bench, submit_file("/a.py"));
+    bench.done(cancel(queued));
+    assert_eq!(state(&bench, queued).0, BatchState::Cancelled);
+    let (starting, _) = accepted(&mut bench, submit_file("/a.py"));
+    bench.done(launch(starting, 1, &SECRET));
+    bench.done(cancel(starting));
+    let late = admit(starting, "d", &SECRET);
+    assert_eq!(bench.code(late), RejectionCode::DriverRefused);
+
+    for (error, expected) in [
+        (None, (BatchState::Succeeded, "")),
+        (Some(ErrorClass::ProgramFailed), (BatchState::Cancelled, "")),
+        (
+            Some(ErrorClass::OutcomeUnknown),
+            (BatchState::Failed, "LIBRA_OUTCOME_UNKNOWN"),
+        ),
+    ] {
+        let batch = running(&mut bench);
+        bench.done(cancel(batch));
+        assert_eq!(state(&bench, batch).0, BatchState::Running);
+        bench.done(end(batch, "d", error));
+        assert_eq!(state(&bench, batch), expected);
+    }
+}
+
+#[test]
+fn a_batch_times_out_at_its_time() {
+    let mut bench = bench();
+    let time_out = |batches: &[u64]| {
+        Kind::TimeOut(TimeOut {
+            batches: batches.to_vec(),
+            ..TimeOut::default()
+        })
+    };
+    let limited = SubmitBatch {
+        timeout_ms: 500,
+        ..submit_file("/a.py")
+    };
+    accepted(&mut bench, limited.clone());
+    accepted(&mut bench, limited);
+    bench.done(launch(2, 1, &SECRET));
+    bench.done(admit(2, "d", &SECRET));
+    bench.done(time_out(&[1, 2]));
+    assert_eq!(state(&bench, 1).0, BatchState::Queued, "too early");
+    bench.now += 500;
+    let overdue = bench.registry.overdue_batches(bench.now, 9);
+    assert_eq!(overdue, [BatchId(1), BatchId(2)]);
+    bench.done(time_out(&[1, 2]));
+    let failed = (BatchState::Failed, "LIBRA_TIMEOUT");
+    assert_eq!(state(&bench, 1), failed);
+    assert_eq!(state(&bench, 2).0, BatchState::Running);
+    assert_eq!(bench.registry.overdue_batches(bench.now, 9), []);
+    bench.done(end(2, "d", Some(ErrorClass::ProgramFailed)));
+    assert_eq!(state(&bench, 2), failed);
+}
+
+fn put(user: &str, name: &str, content: u8, length: u64) -> Kind {
+    Kind::PutFile(PutFile {
+        user: user.to_owned(),
+        file: Some(StoredFile {
+            name: name.to_owned(),
+            sha256: vec![content; 32],
+            length,
+        }),
+        nodes: vec![1],
+    })
+}
+
+#[test]
+fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
+    let mut bench = bench();
+    let unknown = bench.refused(Kind::SubmitBatch(submit_file("libra:a.py")));
+    assert_eq!(unknown.code(), RejectionCode::UnknownFile);
+    assert_eq!(unknown.subject, "a.py");
+    bench.done(put("bob", "a.py", 1, 5));
+    let of_bob = Kind::SubmitBatch(submit_file("libra:a.py"));
+    assert_eq!(bench.code(of_bob), RejectionCode::UnknownFile);
+    bench.done(put("ann", "a.py", 2, 5));
+    let program = BatchProgram {
+        file: "libra:a.py".to_owned(),
+        archives: vec!["libra:a.py#x".to_owned(), "s3://b/c.zip".to_owned()],
+        ..BatchProgram::default()
+    };
+    let submit = SubmitBatch {
+        program: Some(program),
+        ..submit_file("")
+    };
+    let (batch, _) = accepted(&mut bench, submit);
+    bench.done(put("ann", "a.py", 3, 5));
+    assert_eq!(record(&bench, batch).uploads[0].sha256, [2; 32]);
+    let hash = |digits: &str| format!("libra:a.py?sha256={}", digits.repeat(32));
+    let named = accepted(&mut bench, submit_file(&hash("02"))).0;
+    assert_eq!(record(&bench, named).uploads[0].sha256, [2; 32]);
+    let of_bob = Kind::SubmitBatch(submit_file(&hash("01")));
+    assert_eq!(bench.code(of_bob), RejectionCode::UnknownFile);
+    bench.done(Kind::CancelBatch(CancelBatch { batch: named }));
+    let has = |bench: &Bench, content| bench.registry.content(&[content; 32]).is_some();
+    assert!(has(&bench, 2) && has(&bench, 3));
+    bench.done(Kind::CancelBatch(CancelBatch { batch }));
+    assert!(
+        !has(&bench, 2) && has(&bench, 3),
+        "nobody needs it any more"
+    );
+    let files = vec![FileName {
+        user: "ann".to_owned(),
+        name: "a.py".to_owned(),
+    }];
+    assert!(bench.changed(Kind::RemoveFiles(RemoveFiles { files })));
+    assert!(!has(&bench, 3) && has(&bench, 1));
+}
+
+#[test]
+fn uploads_have_a_limit_and_lost_copies_are_found() {
+    let mut bench = bench();
+    let settings = Settings {
+        uploaded_bytes: 100,
+        result_replicas: 2,
+        ..settings(Mode::Shared, 1)
+    };
+    bench.done(put_settings(settings, 1));
+    bench.done(put("ann", "a", 1, 60));
+    let full = put("ann", "b", 2, 60);
+    assert_eq!(bench.code(full), RejectionCode::TooManyFileBytes);
+    // The same content takes no room.
+    bench.done(put("ann", "c", 1, 60));
+    let files = vec![FileName {
+        user: "ann".to_owned(),
+        name: "c".to_owned(),
+    }];
+    bench.done(Kind::RemoveFiles(RemoveFiles { files }));
+    bench.done(put("ann", "a", 2, 100));
+    let missing = bench.registry.missing_copies(9);
+    let targets: Vec<_> = missing.iter().map(|it| (it.length, it.target.0)).collect();
+    assert_eq!(targets, [(100, 2)]);
+    let copied = PutCopies {
+        of: Some(put_copies::Of::Sha256(vec![2; 32])),
+        nodes: vec![1, 2],
+    };
+    bench.done(Kind::PutCopies(copied));
+    assert_eq!(bench.registry.missing_copies(9), []);
+}
+
+#[test]
+fn replaced_files_count_as_long_as_a_batch_needs_them() {
+    let mut bench = bench();
+    let settings = Settings {
+        uploaded_bytes: 100,
+        ..settings(Mode::Shared, 1)
+    };
+    bench.done(put_settings(settings, 1));
+    bench.done(put("ann", "a.py", 1, 60));
+    let (batch, _) = accepted(&mut bench, submit_file("libra:a.py"));
+    let replacing = put("ann", "a.py", 2, 60);
+    let refused = bench.code(replacing.clone());
+    assert_eq!(refused, RejectionCode::TooManyFileBytes);
+    bench.done(put("ann", "a.py", 1, 60));
+    bench.done(Kind::CancelBatch(CancelBatch { batch }));
+    bench.done(replacing);
+}
+
+#[test]
+fn a_snapshot_has_batches_and_files() {
+    let mut bench = bench();
+    bench.done(put("ann", "a.py", 1, 5));
+    accepted(&mut bench, submit_file("libra:a.py"));
+    running(&mut bench);
+    let copy = Registry::restore(bench.registry.snapshot()).unwrap();
+    copy.check_invariants().unwrap();
+    assert_eq!(copy.state_hash(), bench.registry.state_hash());
+    assert_eq!(copy.live_batches().count(), 2);
+    assert_eq!(copy.queued_batches("default", Some("ann")), 1);
+}
+
+#[test]
+fn nobody_knows_how_a_restored_batch_went_on() {
+    let mut old = bench();
+    let ended = running(&mut old);
+    old.done(end(ended, "d", None));
+    let started = running(&mut old);
+    let records = old.registry.snapshot().filter(|record| {
+        let entity = record.entity.as_ref().unwrap();
+        matches!(
+            entity,
+            Entity::Header(_) | Entity::Pool(_) | Entity::Batch(_)
+        )
+    });
+    let restore_id = || "r".to_owned();
+    let mut new = bench();
+    new.done(Kind::RestoreBegin(RestoreBegin {
+        restore_id: restore_id(),
+        feature_level: old.registry.feature_level(),
+    }));
+    new.done(Kind::RestorePart(RestorePart {
+        restore_id: restore_id(),
+        position: 0,
+        records: records.collect(),
+    }));
+    new.done(Kind::RestoreEnd(RestoreEnd {
+        restore_id: restore_id(),
+        parts: 1,
+        seed: vec![9; 16],
+        ..RestoreEnd::default()
+    }));
+    assert_eq!(state(&new, ended), (BatchState::Succeeded, ""));
+    let unknown = (BatchState::Failed, "LIBRA_OUTCOME_UNKNOWN");
+    assert_eq!(state(&new, started), unknown);
+    let (next, _) = accepted(&mut new, submit_file("/a.py"));
+    assert!(next > 1_000_000, "the old cluster may have used {next}");
+}
+
+/// A random command about one of a few batches.
+pub(super) fn random(step: &Move) -> Kind {
+    let (batch, process) = (
+        u64::from(step.pick % 8),
+        ["a", "b"][usize::from(step.luck % 2)],
+    );
+    let attempt = u32::from(step.who) % 3 + 1;
+    match step.what {
+        68 => Kind::SubmitBatch(SubmitBatch {
+            timeout_ms: u64::from(step.pick) * 20,
+            idempotency_key: if step.luck < 4 {
+                format!("p\n{batch}")
+            } else {
+                String::new()
+            },
+            ..submit_file(["/a.py", "libra:f"][usize::from(step.who % 2)])
+        }),
+        69 => launch(batch, attempt, &SECRET),
+        70 => admit(batch, process, &SECRET),
+        71 => {
+            let process = if step.luck == 7 { "" } else { process };
+            let error = (step.pick > 20).then_some(ErrorClass::ProgramFailed);
+            end(batch, process, error)
+        }
+        72 if step.luck < 4 => Kind::CancelBatch(CancelBatch { batch }),
+        72 => Kind::TimeOut(TimeOut {
+            batches: vec![batch, batch + 1],
+            ..TimeOut::default()
+        }),
+        _ => put("ann", "f", step.pick % 3, 5),
+    }
+}

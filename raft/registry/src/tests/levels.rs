@@ -1,0 +1,74 @@
+//! The mechanism of feature levels, with this build and a simulated next one.
+
+use std::sync::Arc;
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+
+use super::bench::*;
+use super::nodes_bench::*;
+use crate::apply::UnsupportedLevel;
+use crate::{FEATURE_LEVEL, Registry, RestoreError};
+
+const NEXT_LEVEL: u32 = FEATURE_LEVEL + 1;
+
+fn register_at(id: u64, feature_level: u32) -> Kind {
+    Kind::RegisterNode(RegisterNode {
+        node: Some(NodeRecord {
+            feature_level,
+            ..node(id, "boot")
+        }),
+    })
+}
+
+#[test]
+fn the_level_rises_when_all_nodes_know_it_and_then_shuts_out_older_builds() {
+    let mut next_build = Bench::new(Mode::Isolated, 3);
+    next_build.registry.known_level = NEXT_LEVEL;
+    let raise_command = [Arc::new(next_build.command(raise(NEXT_LEVEL)))];
+    let raise_in_this_build = |cluster: &Bench| {
+        let mut registry = Registry::restore(cluster.registry.snapshot()).unwrap();
+        let index = registry.applied_index() + 1;
+        let applied = registry.apply_entry(
+            index,
+            TERM,
+            &raise_command,
+            &mut Vec::new(),
+            &mut Vec::new(),
+        );
+        applied.map(|_| registry.feature_level())
+    };
+
+    // Node 1 is down, but still counts: it may come back with its build.
+    next_build.done(register_at(1, FEATURE_LEVEL));
+    next_build.done(register_at(2, NEXT_LEVEL));
+    next_build.done(down(1, "boot"));
+    assert_eq!(
+        next_build.code(raise(NEXT_LEVEL)),
+        RejectionCode::FeatureLevel
+    );
+    assert_eq!(raise_in_this_build(&next_build), Ok(FEATURE_LEVEL));
+
+    next_build.done(register_at(1, NEXT_LEVEL));
+    assert_eq!(raise_in_this_build(&next_build), Err(UnsupportedLevel));
+    assert!(next_build.changed(raise(NEXT_LEVEL)));
+    assert!(!next_build.changed(raise(NEXT_LEVEL)));
+
+    for command in [
+        raise(FEATURE_LEVEL),
+        raise(NEXT_LEVEL + 1),
+        register_at(3, FEATURE_LEVEL),
+    ] {
+        let refusal = next_build.refused(command);
+        assert_eq!(refusal.code(), RejectionCode::FeatureLevel);
+        assert_eq!(refusal.limit, u64::from(NEXT_LEVEL));
+    }
+    let registry = &next_build.registry;
+    let too_new = RestoreError::TooNew {
+        found: NEXT_LEVEL,
+        known: FEATURE_LEVEL,
+    };
+    assert_eq!(Registry::restore(registry.snapshot()).unwrap_err(), too_new);
+    let restored = Registry::restore_at_level(NEXT_LEVEL, registry.snapshot()).unwrap();
+    assert_eq!(restored.state_hash(), registry.state_hash());
+}

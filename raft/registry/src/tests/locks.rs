@@ -1,0 +1,208 @@
+//! The locks of tables, and the versions of folders.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{Finish, FreeLocks, Lock, LockOwner, Mode, StatementState, SyncLocks};
+use libra_proto::types::{LockAnswer, LockReport};
+
+use super::bench::{Bench, error, finish};
+use crate::Registry;
+
+fn bench() -> Bench {
+    let mut bench = Bench::new(Mode::Shared, 1);
+    bench.register(&[1]);
+    bench
+}
+
+fn lock(name: &str, is_exclusive: bool) -> Lock {
+    Lock {
+        name: name.to_owned(),
+        is_exclusive,
+        ..Lock::default()
+    }
+}
+
+/// The first lock of the registry, when its owner asks to publish.
+fn publishing() -> Lock {
+    Lock {
+        is_publishing: true,
+        ticket: 1,
+        ..lock("t", true)
+    }
+}
+
+fn change(folders: Vec<String>) -> Lock {
+    Lock {
+        is_publishing: true,
+        changes: folders,
+        ..Lock::default()
+    }
+}
+
+fn sync<const N: usize>(process: &str, sequence: u64, locks: [Lock; N]) -> Kind {
+    let owner = Some(LockOwner {
+        process: process.to_owned(),
+        server: process.to_owned(),
+        sequence,
+        locks: locks.into(),
+        ..LockOwner::default()
+    });
+    Kind::SyncLocks(SyncLocks { owner })
+}
+
+fn free(process: &str, silent_since: Option<u64>) -> Kind {
+    let process = process.to_owned();
+    Kind::FreeLocks(FreeLocks {
+        process,
+        silent_since,
+    })
+}
+
+/// Reads from a snapshot, so each test also shows that nothing is lost there.
+fn answer(bench: &Bench, process: &str) -> LockAnswer {
+    let restored = Registry::restore(bench.registry.snapshot()).unwrap();
+    restored
+        .lock_answer(process, &LockReport::default())
+        .unwrap()
+}
+
+fn waits_for(bench: &Bench, process: &str) -> String {
+    answer(bench, process).locks[0].waits_for.join(" ")
+}
+
+#[test]
+fn locks_conflict_if_they_overlap_and_one_is_exclusive() {
+    for (first, second, waits) in [
+        (lock("t", true), lock("t", false), "a"),
+        (lock("t", false), lock("t", false), ""),
+        (lock("t", false), lock("t/day=1", true), ""),
+        (
+            lock("s3a://b/t/", true),
+            lock("s3a://b/t/day=1/", false),
+            "a",
+        ),
+        (lock("s3a://b/t/day=1/", false), lock("s3a://b/", true), "a"),
+        (lock("s3a://b/t/", true), lock("s3a://b/t2/", true), ""),
+    ] {
+        let mut bench = bench();
+        bench.done(sync("a", 1, [first]));
+        bench.done(sync("b", 1, [second.clone()]));
+        assert_eq!(waits_for(&bench, "a"), "");
+        assert_eq!(waits_for(&bench, "b"), waits, "{second:?}");
+    }
+}
+
+#[test]
+fn nobody_overtakes_a_waiter_and_late_reports_change_nothing() {
+    let mut bench = bench();
+    for (process, is_exclusive) in [("a", false), ("b", true), ("c", false)] {
+        bench.done(sync(process, 2, [lock("t", is_exclusive)]));
+    }
+    bench.done(sync("b", 3, [lock("t", true)]));
+    assert!(!bench.changed(sync("a", 1, [])));
+    assert_eq!([waits_for(&bench, "b"), waits_for(&bench, "c")], ["a", "b"]);
+    bench.done(sync("a", 3, []));
+    assert!(!bench.changed(sync("a", 2, [lock("t", false)])));
+    assert_eq!(waits_for(&bench, "b"), "");
+}
+
+#[test]
+fn a_paused_owner_keeps_its_lock_once_it_publishes() {
+    let mut bench = bench();
+    bench.done(sync("a", 1, [lock("t", true)]));
+    bench.done(sync("b", 1, [lock("t", true)]));
+    bench.done(sync("a", 2, [publishing()]));
+    assert!(!bench.changed(free("a", Some(2))));
+    assert_eq!(waits_for(&bench, "b"), "a");
+    assert!(bench.changed(free("a", None)));
+    assert_eq!(waits_for(&bench, "b"), "");
+}
+
+#[test]
+fn an_owner_that_has_lost_its_lock_cannot_publish() {
+    let mut bench = bench();
+    bench.done(sync("a", 2, [lock("t", true)]));
+    assert!(
+        !bench.changed(free("a", Some(1))),
+        "it has renewed the lock"
+    );
+    assert!(bench.changed(free("a", Some(2))));
+    // It asks once more, before it reads the answer that gave it the first ticket.
+    bench.done(sync("a", 3, [lock("t", true)]));
+    bench.done(sync("a", 4, [publishing()]));
+    assert_eq!(answer(&bench, "a").locks, []);
+}
+
+#[test]
+fn every_end_of_a_change_gives_a_new_version() {
+    for end in [sync("a", 2, []), free("a", None)] {
+        let mut bench = bench();
+        bench.done(sync("a", 1, [change(vec!["t/".to_owned()])]));
+        assert!(answer(&bench, "b").changing.contains("t/"));
+        bench.done(end);
+        let after = answer(&bench, "b");
+        assert_eq!((after.changing.len(), after.versions["t/"]), (0, 1));
+    }
+}
+
+#[test]
+fn a_forgotten_folder_never_gets_an_earlier_version() {
+    let mut bench = bench();
+    let folders: Vec<String> = (1..=5_000).map(|n| format!("{n}/")).collect();
+    bench.done(sync("a", 1, [change(folders.clone())]));
+    bench.done(sync("a", 2, []));
+    let after = answer(&bench, "b");
+    assert!(after.versions.len() < 3_000);
+    for (version, folder) in (1..).zip(&folders) {
+        assert!(*after.versions.get(folder).unwrap_or(&after.version_floor) >= version);
+    }
+}
+
+#[test]
+fn an_application_that_was_only_given_up_keeps_its_lock() {
+    let mut bench = bench();
+    let owner = LockOwner {
+        application_id: "removed".to_owned(),
+        locks: vec![publishing()],
+        heard_at_ms: bench.now,
+        ..LockOwner::default()
+    };
+    assert!(bench.registry.is_gone(&owner));
+    bench.now += 60_000;
+    bench.done(sync("other", 1, []));
+    assert!(!bench.registry.is_gone(&owner));
+}
+
+#[test]
+fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
+    let mut bench = Bench::with_open_session(1);
+    let statement = bench.run("write");
+    let of_statement = |id, lock| Lock {
+        id,
+        operation: statement.operation_id.clone(),
+        ..lock
+    };
+    let commits = |bench: &Bench| {
+        bench
+            .registry
+            .open_commits(bench.registry.lock_owner("a").unwrap())
+    };
+    // Hive's INSERT and CREATE TABLE AS announce their folder before their first task.
+    let announced = of_statement(2, change(vec!["t/".to_owned()]));
+    bench.done(sync(
+        "a",
+        1,
+        [of_statement(1, lock("t", true)), announced.clone()],
+    ));
+    assert_eq!(commits(&bench), []);
+
+    bench.done(sync("a", 2, [of_statement(1, publishing()), announced]));
+    bench.done(Kind::Finish(Finish {
+        error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+        ..finish(statement.job, 1, StatementState::Failed)
+    }));
+    let commit = commits(&bench).remove(0);
+    assert_eq!(commit.job_id, format!("job-{}", statement.job));
+    assert_eq!(Vec::from_iter(commit.names), ["t", "t/"]);
+    let error = bench.statement(statement.job).error.as_ref().unwrap();
+    assert!(error.message.contains("commit to t and t/"), "{error:?}");
+}

@@ -1,0 +1,123 @@
+//! A pool's `maxRunning` with several endpoints.
+
+use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::types::JobId;
+
+use super::bench::*;
+use crate::WaitReason;
+
+const OTHER: &str = "sc://other:15002";
+
+/// Session `a` on [`ENDPOINT`], and session `b` on [`OTHER`]. Each endpoint has two slots.
+fn bench() -> Bench {
+    let mut bench = Bench::with_open_session(2);
+    bench.done(Kind::CreateSession(CreateSession {
+        endpoint: OTHER.to_owned(),
+        ..create_session("b", "spark-b")
+    }));
+    bench.done(open("b", 1, "spark-b"));
+    bench
+}
+
+impl Bench {
+    /// Submits a statement to the pool `narrow`, and returns its state.
+    fn in_narrow(&mut self, session: &str) -> StatementState {
+        let operation = format!("op-{}", self.registry.applied_index());
+        let submit = Kind::Submit(submit_to(session, "narrow", &operation));
+        self.submitted(submit).statement.unwrap().state()
+    }
+
+    /// How many statements of `narrow` the arbiters of [`ENDPOINT`] and [`OTHER`] may start.
+    fn rooms(&self) -> [u32; 2] {
+        [ENDPOINT, OTHER].map(|endpoint| {
+            let pools = self.registry.demand(endpoint).pools;
+            let pool = pools.iter().find(|pool| pool.name == "narrow");
+            pool.map_or(0, |it| {
+                it.eligible.min(it.max_running.unwrap() - it.running)
+            })
+        })
+    }
+
+    fn change_narrow(&mut self, max_running: u32, order: SchedulingMode) {
+        let mut pool = pool("narrow", max_running);
+        pool.set_scheduling_mode(order);
+        self.done(Kind::PutPool(PutPool {
+            pool: Some(pool),
+            ..PutPool::default()
+        }));
+    }
+}
+
+#[test]
+fn max_running_1_runs_one_statement_in_the_cluster() {
+    let mut bench = bench();
+    assert_eq!(
+        [bench.in_narrow("a"), bench.in_narrow("b")],
+        [Running, Queued]
+    );
+    assert_eq!(bench.jobs(start(&[2])), [0; 0], "apply is the referee");
+    assert_eq!(bench.registry.spare_slots(OTHER, "narrow"), 0);
+    let waiting = bench.registry.waiting([bench.statement(2)]);
+    assert_eq!(waiting[&JobId(2)].reason, WaitReason::PoolLimit);
+    assert_eq!(bench.registry.endpoints_waiting_for_pools(), [""; 0]);
+
+    bench.done(ends(1, Succeeded));
+    assert_eq!(bench.registry.endpoints_waiting_for_pools(), [OTHER]);
+    assert_eq!(bench.in_narrow("a"), Queued, "it does not overtake");
+    assert_eq!(bench.jobs(start(&[2, 3])), [2]);
+}
+
+#[test]
+fn endpoints_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
+    for (order, expected) in [
+        (SchedulingMode::Fair, [4, 2, 5, 3]),
+        (SchedulingMode::Fifo, [2, 3, 4, 5]),
+    ] {
+        let mut bench = bench();
+        bench.change_narrow(1, order);
+        for session in ["a", "a", "a", "b", "b"] {
+            bench.in_narrow(session);
+        }
+        let mut running = 1;
+        for job in expected {
+            assert_eq!(bench.rooms(), [0, 0]);
+            bench.now += 1;
+            bench.done(ends(running, Succeeded));
+            let rooms = if job <= 3 { [1, 0] } else { [0, 1] };
+            assert_eq!(bench.rooms(), rooms, "{order:?}, job {job}");
+            assert_eq!(bench.jobs(start(&[job])), [job]);
+            running = job;
+        }
+    }
+}
+
+#[test]
+fn a_full_endpoint_does_not_starve_and_keeps_no_more_room_than_it_needs() {
+    let mut bench = bench();
+    bench.done(submit("b", "fills-1"));
+    bench.done(submit("b", "fills-2"));
+    for session in ["b", "b", "b", "a", "a"] {
+        assert_eq!(bench.in_narrow(session), Queued);
+    }
+    assert_eq!(bench.rooms(), [0, 1], "the room waits for a slot");
+    bench.change_narrow(2, SchedulingMode::Fifo);
+    assert_eq!(bench.rooms(), [1, 1]);
+}
+
+#[test]
+fn a_kept_slot_counts_everywhere_until_its_session_has_lost_spark() {
+    let mut bench = bench();
+    bench.in_narrow("a");
+    bench.done(ends_unknown(1));
+    assert_eq!(bench.in_narrow("b"), Queued);
+    assert_eq!(
+        bench.registry.kept_slots_of_pool(OTHER, "narrow").count(),
+        1
+    );
+    // A dead server never confirms that the slot is free.
+    bench.done(reset("a", 1, "spark-a", "next"));
+    assert!(bench.registry.keeps_slot(JobId(1)));
+    assert_eq!(bench.jobs(start(&[2])), [2]);
+}

@@ -1,0 +1,675 @@
+//! Server groups: what `apply` checks, whatever the leader decides.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::types::{FEATURE_LEVEL, UPLOAD_OBJECT};
+
+use super::bench::*;
+use crate::revive::{Plan, revive};
+
+const PARKED: &str = "group/bi";
+
+fn put_group(name: &str, max: u32, exclusive: bool) -> Kind {
+    Kind::PutServerGroup(PutServerGroup {
+        name: name.to_owned(),
+        settings: Some(ServerGroupSettings {
+            max,
+            slots: 2,
+            exclusive,
+            ..ServerGroupSettings::default()
+        }),
+        ..PutServerGroup::default()
+    })
+}
+
+fn put_pool(name: &str, max_running: u32, group: &str) -> Kind {
+    Kind::PutPool(PutPool {
+        pool: Some(PoolRecord {
+            server_group: group.to_owned(),
+            ..pool(name, max_running)
+        }),
+        ..PutPool::default()
+    })
+}
+
+/// Two nodes, and the group `bi` of the pool `reports`: at most two servers with two slots each.
+fn bench_in(mode: Mode) -> Bench {
+    let mut bench = Bench::new(mode, 8);
+    for node_id in [1, 2] {
+        let node = NodeRecord {
+            node_id,
+            feature_level: FEATURE_LEVEL,
+            boot_id: "boot".to_owned(),
+            ..NodeRecord::default()
+        };
+        bench.done(Kind::RegisterNode(RegisterNode { node: Some(node) }));
+    }
+    bench.done(put_group("bi", 2, false));
+    bench.done(put_pool("reports", 0, "bi"));
+    bench
+}
+
+fn bench() -> Bench {
+    bench_in(Mode::Isolated)
+}
+
+fn decision(action: ServerAction, server: &str) -> ScaleServerGroup {
+    ScaleServerGroup {
+        server_group: "bi".to_owned(),
+        revision: 1,
+        action: action.into(),
+        server: server.to_owned(),
+        reason: "why".to_owned(),
+        need: 1,
+    }
+}
+
+fn scale(action: ServerAction, server: &str) -> Kind {
+    Kind::ScaleServerGroup(decision(action, server))
+}
+
+fn launch() -> Kind {
+    scale(ServerAction::Started, "")
+}
+
+fn lose(id: &str) -> Kind {
+    Kind::EndServer(EndServer {
+        id: id.to_owned(),
+        reason: "killed".to_owned(),
+        lost: true,
+        ..EndServer::default()
+    })
+}
+
+fn in_bi(id: &str, endpoint: &str) -> CreateSession {
+    CreateSession {
+        endpoint: endpoint.to_owned(),
+        server_group: "bi".to_owned(),
+        ..create_session(id, &format!("spark-{id}"))
+    }
+}
+
+impl Bench {
+    fn add_ready_server(&mut self) {
+        self.done(launch());
+        let mut server = self
+            .registry
+            .server(&format!("bi-{}", self.registry.records.last_server))
+            .unwrap()
+            .clone();
+        server.set_state(ServerState::Ready);
+        server.launch = Some(Launch {
+            launch_hash: "old".to_owned(),
+            ..Launch::default()
+        });
+        (server.warm, server.revision) = (true, server.revision + 1);
+        self.done(Kind::PutServer(PutServer {
+            server: Some(Box::new(server)),
+        }));
+    }
+
+    fn open_with_state(&mut self, id: &str) {
+        let session = self.session(id);
+        self.done(Kind::OpenSession(OpenSession {
+            session_id: id.to_owned(),
+            epoch: session.epoch,
+            incarnation: Some(incarnation(&session.spark_session_id)),
+            keeps_state: true,
+            ..OpenSession::default()
+        }));
+    }
+
+    fn add_session(&mut self, id: &str, server: &str) {
+        self.done(Kind::CreateSession(in_bi(id, server)));
+        self.open_with_state(id);
+    }
+
+    fn placing(&self, id: &str, server: &str) -> Kind {
+        Kind::PlaceSession(PlaceSession {
+            session_id: id.to_owned(),
+            epoch: self.session(id).epoch,
+            server: server.to_owned(),
+        })
+    }
+
+    /// Submits a statement to the pool `reports`.
+    fn report(&mut self, session: &str, only_reads: bool) -> u64 {
+        let operation = self.registry.applied_index().to_string();
+        let submit = Submit {
+            only_reads,
+            ..submit_to(session, "reports", &operation)
+        };
+        self.submitted(Kind::Submit(submit)).statement.unwrap().job
+    }
+
+    fn hand_over(&mut self, id: &str, to: &str, left_behind: &[u64]) {
+        let session = self.session(id);
+        self.done(Kind::ResetSession(ResetSession {
+            session_id: id.to_owned(),
+            epoch: session.epoch,
+            old_spark_session_id: session.spark_session_id.clone(),
+            new_spark_session_id: format!("{id} on {to}"),
+            endpoint: to.to_owned(),
+            is_drain: true,
+            left_behind: left_behind.to_vec(),
+            ..ResetSession::default()
+        }));
+    }
+
+    fn add_object(&mut self, id: &str, kind: &str) {
+        let change = SessionStateChange {
+            spark_session_id: self.session(id).spark_session_id.clone(),
+            last: 1,
+            objects: vec![SessionObject {
+                number: 1,
+                kind: kind.to_owned(),
+                ..SessionObject::default()
+            }],
+            ..SessionStateChange::default()
+        };
+        self.done(Kind::NoteSessionState(NoteSessionState {
+            session_id: id.to_owned(),
+            change: Some(change),
+        }));
+    }
+
+    fn waiting_in_bi(&self) -> u32 {
+        self.registry
+            .demand_of_group("bi")
+            .map(|it| it.1.waiting)
+            .sum()
+    }
+}
+
+#[test]
+fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
+    let mut bench = bench();
+    let stale = ScaleServerGroup {
+        revision: 0,
+        ..decision(ServerAction::Started, "")
+    };
+    assert_eq!(
+        bench.code(Kind::ScaleServerGroup(stale)),
+        RejectionCode::StaleServer
+    );
+    bench.add_ready_server();
+    bench.add_ready_server();
+    bench.done(lose("bi-1"));
+    assert_eq!(bench.code(launch()), RejectionCode::ServerGroupFull);
+    bench.done(Kind::RemoveServer(RemoveServer {
+        id: "bi-1".to_owned(),
+    }));
+    bench.add_ready_server();
+    let replace = Kind::ReplaceServers(ReplaceServers {
+        server_group: "bi".to_owned(),
+        force: false,
+    });
+    assert!(bench.changed(replace.clone()) && !bench.changed(replace));
+    bench.done(launch());
+    assert_eq!(
+        bench.code(launch()),
+        RejectionCode::ServerGroupFull,
+        "one above max"
+    );
+}
+
+#[test]
+fn drivers_are_spread_over_the_nodes() {
+    let mut bench = bench();
+    bench.done(launch());
+    bench.done(launch());
+    let controllers = bench
+        .registry
+        .servers()
+        .map(|it| bench.registry.controller_of(it));
+    assert_eq!(controllers.collect::<Vec<_>>(), [Some(1), Some(2)]);
+}
+
+#[test]
+fn a_server_ends_only_without_sessions_statements_and_locks() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    let write = bench.report("a", false);
+    bench.done(scale(ServerAction::Drained, "bi-1"));
+    assert_eq!(
+        bench.code(Kind::CreateSession(in_bi("b", "bi-1"))),
+        RejectionCode::UnknownEndpoint
+    );
+    let end = || scale(ServerAction::Ended, "bi-1");
+    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.hand_over("a", "bi-2", &[write]);
+    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.done(Kind::Finish(Finish {
+        needs_cleanup: true,
+        ..finish(write, 2, StatementState::Failed)
+    }));
+    let locks = |sequence, locks| {
+        let owner = LockOwner {
+            process: "p".to_owned(),
+            server: "bi-1".to_owned(),
+            sequence,
+            locks,
+            ..LockOwner::default()
+        };
+        Kind::SyncLocks(SyncLocks { owner: Some(owner) })
+    };
+    bench.done(locks(
+        1,
+        vec![Lock {
+            id: 1,
+            name: "t".to_owned(),
+            ..Lock::default()
+        }],
+    ));
+    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.done(locks(2, Vec::new()));
+    assert_eq!(bench.registry.slots_taken("bi-1"), 1);
+    bench.done(end());
+    assert_eq!(
+        bench.registry.slots_taken("bi-1"),
+        0,
+        "a kept slot delays nothing"
+    );
+}
+
+#[test]
+fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    bench.add_session("b", "bi-1");
+    let (first, second, queued) = (
+        bench.report("a", true),
+        bench.report("b", true),
+        bench.report("a", false),
+    );
+    bench.done(lose("bi-1"));
+    assert_eq!(bench.waiting_in_bi(), 3);
+    for id in ["a", "b"] {
+        assert!(bench.session(id).is_parked());
+        bench.done(bench.placing(id, "bi-2"));
+        bench.open_with_state(id);
+    }
+    assert_eq!(bench.jobs(start(&[first, second, queued])), [first, queued]);
+    bench.done(lose("bi-2"));
+    assert_eq!(
+        [first, queued].map(|it| bench.error_class(it)),
+        ["LIBRA_OUTCOME_UNKNOWN"; 2]
+    );
+    assert_eq!(
+        (bench.state(second), bench.waiting_in_bi()),
+        (StatementState::Running, 1)
+    );
+}
+
+#[test]
+fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
+    for has_changed in [false, true] {
+        let mut bench = bench();
+        bench.add_ready_server();
+        bench.add_ready_server();
+        bench.add_session("a", "bi-1");
+        let (query, write) = (bench.report("a", true), bench.report("a", false));
+        bench.hand_over("a", "bi-2", &[query, write]);
+        bench.open_with_state("a");
+        if has_changed {
+            bench.add_object("a", "schema");
+        }
+        bench.done(lose("bi-1"));
+        assert_eq!(bench.error_class(write), "LIBRA_OUTCOME_UNKNOWN");
+        assert_eq!(bench.jobs(start(&[query])).is_empty(), has_changed);
+    }
+}
+
+#[test]
+fn max_running_does_not_grow_with_the_servers_and_calls_for_none() {
+    let mut bench = bench();
+    bench.done(put_pool("reports", 1, "bi"));
+    let jobs = [("a", "bi-1"), ("b", "bi-2")].map(|(session, server)| {
+        bench.add_ready_server();
+        bench.add_session(session, server);
+        bench.report(session, true)
+    });
+    assert!(bench.jobs(start(&jobs[1..])).is_empty());
+    assert_eq!(bench.waiting_in_bi(), 0);
+    bench.done(ends(jobs[0], StatementState::Succeeded));
+    assert_eq!(bench.waiting_in_bi(), 1);
+    bench.done(Kind::PausePool(PausePool {
+        name: "reports".to_owned(),
+        paused: true,
+    }));
+    assert_eq!(bench.waiting_in_bi(), 0);
+}
+
+#[test]
+fn after_three_failed_starts_waiting_statements_get_sparks_reason() {
+    let mut bench = bench();
+    bench.done(Kind::CreateSession(in_bi("a", PARKED)));
+    let job = bench.report("a", false);
+    for number in 1..=3 {
+        assert_eq!(bench.state(job), StatementState::Queued);
+        bench.done(launch());
+        let (id, reason) = (format!("bi-{number}"), "too little memory".to_owned());
+        bench.done(Kind::EndServer(EndServer {
+            id,
+            reason,
+            error: Some(error("ANY")),
+            ..EndServer::default()
+        }));
+    }
+    assert!(
+        bench
+            .statement(job)
+            .error
+            .as_ref()
+            .unwrap()
+            .message
+            .ends_with("too little memory")
+    );
+    assert!(bench.session("a").is_parked());
+    bench.add_ready_server();
+    assert_eq!(
+        bench.registry.server_group("bi").unwrap().failed_starts,
+        None
+    );
+}
+
+#[test]
+fn a_session_stays_in_the_group_of_its_first_pool() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.open("a", "spark-a");
+    bench.open("b", "spark-b");
+    assert_eq!(
+        bench.code(bench.placing("b", "bi-1")),
+        RejectionCode::UnknownEndpoint
+    );
+    let job = bench.report("a", true);
+    assert_eq!(bench.statement(job).endpoint, PARKED);
+    assert_eq!(
+        bench.code(submit("a", "other")),
+        RejectionCode::OtherServerGroup
+    );
+    let remove = || {
+        Kind::RemoveServerGroup(RemoveServerGroup {
+            name: "bi".to_owned(),
+        })
+    };
+    assert_eq!(bench.refused(remove()).allowed, ["reports"]);
+    bench.done(put_pool("reports", 0, ""));
+    let later = bench.report("a", true);
+    assert_eq!(bench.code(remove()), RejectionCode::ServerGroupInUse);
+    bench.done(Kind::CancelStatements(CancelStatements {
+        jobs: vec![job, later],
+    }));
+    bench.done(remove());
+    assert_eq!(bench.session("a").state(), SessionState::Closed);
+    assert!(bench.registry.server("bi-1").unwrap().draining);
+}
+
+#[test]
+fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
+    let mut bench = bench_in(Mode::Shared);
+    bench.open("default", "spark");
+    bench.done(Kind::Submit(Submit {
+        changes_session: true,
+        ..submit_to("default", "narrow", "use")
+    }));
+    bench.done(Kind::CreateSession(in_bi("default.bi", PARKED)));
+    let in_other_pool = bench.report("default.bi", false);
+    assert_eq!(bench.state(in_other_pool), StatementState::Queued);
+    bench.done(put_pool("narrow", 0, "bi"));
+    let jobs = ["first", "second"].map(|it| {
+        bench
+            .submitted(Kind::Submit(submit_to("default.bi", "narrow", it)))
+            .statement
+            .unwrap()
+            .job
+    });
+    assert_eq!(bench.error_class(jobs[0]), "LIBRA_SESSION_RESET");
+    assert_eq!(bench.state(jobs[1]), StatementState::Queued);
+}
+
+#[test]
+fn a_parked_client_outlasts_the_night_and_its_uploads_are_released_once() {
+    let mut bench = bench_in(Mode::Shared);
+    bench.add_ready_server();
+    let call = || {
+        Kind::CreateSession(CreateSession {
+            client: Some(Box::default()),
+            ..in_bi("a", "bi-1")
+        })
+    };
+    bench.done(call());
+    bench.open_with_state("a");
+    bench.add_object("a", UPLOAD_OBJECT);
+    bench.hand_over("a", PARKED, &[]);
+    bench.now += 16 * 3_600_000;
+    assert_eq!(bench.registry.idle_sessions(bench.now), []);
+    bench.done(Kind::TouchSession(TouchSession {
+        session_id: "a".to_owned(),
+        thrift_connection: None,
+    }));
+    assert!(
+        !bench.session("a").has_waiting_call(bench.now),
+        "a keep-alive wakes nothing"
+    );
+    bench.done(call());
+    assert!(bench.session("a").has_waiting_call(bench.now));
+    bench.done(close("a"));
+    let uploads = bench
+        .registry
+        .server_group("bi")
+        .unwrap()
+        .released_uploads
+        .first()
+        .cloned();
+    let take = Kind::TakeUploads(TakeUploads {
+        server_group: "bi".to_owned(),
+        uploads,
+    });
+    assert!(bench.changed(take.clone()) && !bench.changed(take));
+}
+
+#[test]
+fn an_upgrade_outdates_servers_only_when_all_nodes_have_the_new_plug_in() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    for proposer_node in [1, 2] {
+        let note = bench.command(Kind::NoteLaunchHash(NoteLaunchHash {
+            hash: "new".to_owned(),
+        }));
+        bench.apply_command(&Command {
+            proposer_node,
+            ..note
+        });
+        let server = bench.registry.server("bi-1").unwrap();
+        assert_eq!(
+            bench
+                .registry
+                .why_outdated(server, &server.conf, 0, bench.now)
+                .is_some(),
+            proposer_node == 2
+        );
+    }
+}
+
+#[test]
+fn age_settings_and_a_slot_that_stays_taken_outdate_a_server() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    let job = bench.report("a", true);
+    bench.done(ends_unknown(job));
+    let server = bench.registry.server("bi-1").unwrap();
+    let why = |conf, max_age_ms, age_ms| {
+        bench
+            .registry
+            .why_outdated(server, conf, max_age_ms, bench.now + age_ms)
+    };
+    assert_eq!(why(&server.conf, 60_000, 59_000), None);
+    assert!(
+        why(&server.conf, 60_000, 60_000)
+            .unwrap()
+            .contains("max-age-hours")
+    );
+    assert!(why(&server.conf, 0, 300_000).unwrap().contains("tasks"));
+    let other = [("spark.cores.max".to_owned(), "2".to_owned())].into();
+    assert!(why(&other, 0, 0).unwrap().contains("settings"));
+}
+
+#[test]
+fn an_exclusive_group_refuses_sessions_beyond_max() {
+    let mut bench = bench();
+    bench.done(put_group("etl", 1, true));
+    let create = |id: &str| {
+        Kind::CreateSession(CreateSession {
+            server_group: "etl".to_owned(),
+            application: Some(NewServer {
+                id: id.to_owned(),
+                ..NewServer::default()
+            }),
+            ..in_bi(id, &format!("application/{id}"))
+        })
+    };
+    bench.done(create("a"));
+    assert_eq!(bench.registry.slots_of("application/a"), 2);
+    assert_eq!(bench.code(create("b")), RejectionCode::ServerGroupFull);
+}
+
+#[test]
+fn the_history_of_a_group_stays_small() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    for step in 0..300 {
+        bench.now += if step < 200 { 3_600_000 } else { 100 };
+        bench.done(Kind::ScaleServerGroup(ScaleServerGroup {
+            need: step % 7,
+            ..decision(ServerAction::Drained, "bi-1")
+        }));
+    }
+    let group = bench.registry.server_group("bi").unwrap();
+    assert_eq!((group.changes.len(), group.samples.len()), (100, 26));
+    assert_eq!(
+        [group.samples[24].need, group.samples[25].need],
+        [6, 299 % 7]
+    );
+}
+
+#[test]
+fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    bench.done(Kind::Submit(Submit {
+        changes_session: true,
+        ..submit_to("a", "reports", "use")
+    }));
+    bench.done(ends(1, StatementState::Succeeded));
+    bench.hand_over("a", PARKED, &[]);
+    let plan = Plan {
+        now: bench.now,
+        endpoints: &[],
+        unreachable: &[],
+        seed: &[7; 16],
+    };
+    let fresh = bench_in(Mode::Isolated).registry.records;
+    let (restored, _) = revive(&fresh, bench.registry.records.clone(), &plan).unwrap();
+    assert!(restored.sessions["a"].is_parked() && restored.sessions["a"].lost_state.is_some());
+    bench.done(close("a"));
+    let create_if_missing = Some(Box::new(in_bi("a", PARKED)));
+    bench.done(Kind::Submit(Submit {
+        create_if_missing,
+        ..submit_to("a", "reports", "insert")
+    }));
+    assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET");
+}
+
+#[test]
+fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
+    let mut bench = bench();
+    let client = Some(Box::new(ClientSession {
+        pool: "reports".to_owned(),
+        ..ClientSession::default()
+    }));
+    bench.done(Kind::CreateSession(CreateSession {
+        client,
+        ..in_bi("a", PARKED)
+    }));
+    bench.done(Kind::DeletePool(DeletePool {
+        name: "reports".to_owned(),
+    }));
+    let job = bench.report("a", true);
+    assert_eq!(bench.statement(job).endpoint, PARKED);
+}
+
+#[test]
+fn servers_that_fail_together_are_one_failed_start() {
+    let mut bench = bench();
+    bench.done(launch());
+    bench.done(launch());
+    bench.now += 1_000;
+    bench.done(lose("bi-1"));
+    bench.done(lose("bi-2"));
+    assert_eq!(
+        bench
+            .registry
+            .server_group("bi")
+            .unwrap()
+            .failed_starts
+            .as_ref()
+            .unwrap()
+            .count,
+        1
+    );
+}
+
+#[test]
+fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.done(scale(ServerAction::Drained, "bi-1"));
+    bench.done(scale(ServerAction::Undrained, "bi-1"));
+    bench.done(Kind::PutEndpoint(PutEndpoint {
+        endpoint: Some(EndpointRecord {
+            name: "bi-1".to_owned(),
+            draining: true,
+            ..EndpointRecord::default()
+        }),
+        changed: vec![EndpointField::Draining.into()],
+    }));
+    assert_eq!(
+        bench.code(scale(ServerAction::Undrained, "bi-1")),
+        RejectionCode::StaleServer
+    );
+}
+
+#[test]
+fn only_a_forced_replacement_cancels_a_stream() {
+    for force in [false, true] {
+        let mut bench = bench();
+        bench.add_ready_server();
+        bench.add_session("a", "bi-1");
+        bench.done(Kind::Submit(Submit {
+            forwarded: Some(Box::new(Forwarded {
+                starts_stream: true,
+                ..Forwarded::default()
+            })),
+            ..submit_to("a", "reports", "stream")
+        }));
+        bench.done(Kind::ReplaceServers(ReplaceServers {
+            server_group: "bi".to_owned(),
+            force,
+        }));
+        assert_eq!(
+            bench.statement(1).cancel_requested_at_ms,
+            0,
+            "it runs until the next server is warm"
+        );
+        bench.done(scale(ServerAction::Drained, "bi-1"));
+        assert_eq!(bench.statement(1).cancel_requested_at_ms > 0, force);
+    }
+}

@@ -1,0 +1,346 @@
+//! Several users or tools at once: lost state, removed pools, concurrent changes of settings.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::types::JobId;
+
+use super::bench::*;
+use crate::Registry;
+
+/// ISOLATED mode with the open session `a`.
+fn isolated() -> Bench {
+    Bench::with_open_session(4)
+}
+
+/// SHARED mode with the open shared session.
+fn shared() -> Bench {
+    let mut bench = Bench::new(Mode::Shared, 4);
+    bench.done(create("default", "spark"));
+    bench.done(open("default", 1, "spark"));
+    bench
+}
+
+fn of(user: &str, session: &str, operation: &str) -> Submit {
+    Submit {
+        user: user.to_owned(),
+        ..submit_to(session, "default", operation)
+    }
+}
+
+fn uses(user: &str, session: &str, operation: &str) -> Kind {
+    Kind::Submit(Submit {
+        code: "USE sa".to_owned(),
+        changes_session: true,
+        ..of(user, session, operation)
+    })
+}
+
+fn closes(session: &str, by_its_user: bool) -> Kind {
+    Kind::CloseSession(CloseSession {
+        session_id: session.to_owned(),
+        by_its_user,
+        ..CloseSession::default()
+    })
+}
+
+impl Bench {
+    /// The state of a new statement, and the error class if it has failed.
+    fn outcome(&mut self, submit: Submit) -> (StatementState, String) {
+        let statement = self.submitted(Kind::Submit(submit)).statement.unwrap();
+        let error = statement.error.clone().unwrap_or_default();
+        (statement.state(), error.error_class)
+    }
+}
+
+fn refused() -> (StatementState, String) {
+    (StatementState::Failed, "LIBRA_SESSION_RESET".to_owned())
+}
+
+#[test]
+fn each_user_of_a_session_that_lost_its_schema_is_refused_once() {
+    let mut bench = shared();
+    bench.done(uses("ana", "default", "1"));
+    bench.done(Kind::Submit(of("ben", "default", "2")));
+    for job in [1, 2] {
+        bench.done(ends(job, StatementState::Succeeded));
+    }
+    bench.done(reset("default", 1, "spark", "next"));
+    assert_eq!(bench.outcome(of("ben", "default", "3")), refused());
+    assert_eq!(bench.outcome(of("ana", "default", "4")), refused());
+    let waits = (StatementState::Queued, String::new());
+    assert_eq!(bench.outcome(of("ben", "default", "5")), waits);
+    assert_eq!(bench.outcome(of("ana", "default", "6")), waits);
+    assert_eq!(
+        bench.outcome(of("cleo", "default", "7")),
+        waits,
+        "she relies on nothing"
+    );
+    assert_eq!(bench.session("default").lost_state, None);
+}
+
+#[test]
+fn the_refusal_names_when_and_why() {
+    let mut bench = shared();
+    bench.done(uses("ana", "default", "1"));
+    bench.done(ends(1, StatementState::Succeeded));
+    bench.now = 7_000;
+    bench.done(reset("default", 1, "spark", "next"));
+    let submitted = bench.submitted(Kind::Submit(of("ana", "default", "2")));
+    assert_eq!(submitted.session_reset_ms, 7_000);
+    let error = submitted.statement.unwrap().error.unwrap();
+    assert!(
+        error.message.ends_with("SESSION_CHANGED"),
+        "{}",
+        error.message
+    );
+    let again = bench.submitted(Kind::Submit(of("ana", "default", "2")));
+    assert!(again.replayed, "the same request again is the same refusal");
+}
+
+#[test]
+fn a_session_without_state_goes_on_after_a_restart_of_spark() {
+    let mut bench = shared();
+    bench.done(Kind::Submit(of("ana", "default", "1")));
+    bench.done(ends(1, StatementState::Succeeded));
+    bench.done(reset("default", 1, "spark", "next"));
+    assert_eq!(
+        bench.outcome(of("ana", "default", "2")).0,
+        StatementState::Queued
+    );
+}
+
+#[test]
+fn a_session_that_idled_out_or_was_closed_by_others_tells_its_user() {
+    for (by_its_user, expected) in [
+        (false, StatementState::Failed),
+        (true, StatementState::Queued),
+    ] {
+        let mut bench = isolated();
+        bench.done(uses("alice", "a", "1"));
+        bench.done(ends(1, StatementState::Succeeded));
+        bench.done(closes("a", by_its_user));
+        bench.done(closed("a", 1));
+        let anew = |operation: &str| Submit {
+            create_if_missing: Some(create_session("a", operation).into()),
+            ..of("alice", "a", operation)
+        };
+        assert_eq!(bench.outcome(anew("2")).0, expected, "{by_its_user}");
+        assert_eq!(bench.outcome(anew("3")).0, StatementState::Queued);
+    }
+}
+
+#[test]
+fn who_creates_a_session_under_an_old_name_wants_a_new_one() {
+    let mut bench = isolated();
+    bench.done(uses("alice", "a", "1"));
+    bench.done(fail("a", 1, "LIBRA_SPARK_UNREACHABLE"));
+    bench.done(reopen("a", "next"));
+    assert_eq!(
+        bench.outcome(of("alice", "a", "2")).0,
+        StatementState::Queued
+    );
+}
+
+#[test]
+fn a_drain_leaves_a_session_with_state_where_it_is() {
+    let mut bench = shared();
+    let relocate = || {
+        Kind::RelocateSession(RelocateSession {
+            session_id: "default".to_owned(),
+            epoch: 1,
+            endpoint: ENDPOINT.to_owned(),
+            spark_session_id: "next".to_owned(),
+        })
+    };
+    bench.done(uses("ana", "default", "1"));
+    bench.done(ends(1, StatementState::Succeeded));
+    assert_eq!(bench.code(relocate()), RejectionCode::NotIdle);
+}
+
+fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
+    Kind::CreateSession(CreateSession {
+        reopen: true,
+        client: Some(Box::new(ClientSession {
+            spark_user_id: "client/alice".to_owned(),
+            connection: Some(ClientConnection {
+                node_id: node.0,
+                boot_id: node.1.to_owned(),
+                is_first,
+            }),
+            ..ClientSession::default()
+        })),
+        owner_node: 0,
+        ..create_session(session, &format!("spark-{session}"))
+    })
+}
+
+fn registers(boot: &str) -> Kind {
+    super::nodes_bench::register(1, boot)
+}
+
+#[test]
+fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
+    let mut bench = Bench::new(Mode::Shared, 4);
+    bench.done(registers("one"));
+    for session in ["with", "without"] {
+        bench.done(flight(session, (1, "one"), true));
+    }
+    bench.done(uses("alice", "with", "1"));
+    bench.done(flight("another", (1, "one"), false));
+    assert_eq!(
+        bench.session("another").lost_state,
+        None,
+        "nothing was cut off"
+    );
+    bench.done(closes("another", true));
+    bench.done(registers("two"));
+    bench.done(flight("fresh", (1, "two"), true));
+    assert_eq!(
+        bench.outcome(of("alice", "fresh", "2")).0,
+        StatementState::Queued
+    );
+    // It is unknown which of the two clients reconnects first.
+    for session in ["first", "second"] {
+        bench.done(flight(session, (1, "two"), false));
+        assert_eq!(bench.outcome(of("alice", session, session)), refused());
+    }
+    bench.done(flight("third", (1, "two"), false));
+    assert_eq!(bench.session("third").lost_state, None);
+}
+
+#[test]
+fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
+    let mut bench = Bench::new(Mode::Shared, 4);
+    bench.done(Kind::CreateSession(CreateSession {
+        client: Some(Box::new(ClientSession {
+            pool: "narrow".to_owned(),
+            ..ClientSession::default()
+        })),
+        ..create_session("dbt", "spark-dbt")
+    }));
+    bench.done(Kind::DeletePool(DeletePool {
+        name: "narrow".to_owned(),
+    }));
+    for operation in ["1", "2"] {
+        let submit = Kind::Submit(submit_to("dbt", "narrow", operation));
+        let statement = bench.submitted(submit).statement.unwrap();
+        assert_eq!(statement.pool, "default");
+    }
+    let mistyped = Kind::Submit(submit_to("dbt", "nowhere", "3"));
+    assert_eq!(bench.code(mistyped), RejectionCode::UnknownPool);
+}
+
+#[test]
+fn three_administrators_change_one_pool_at_once() {
+    let mut bench = shared();
+    let before = pool("narrow", 1);
+    let changes = [
+        (
+            "weight",
+            PoolRecord {
+                weight: 9,
+                ..before.clone()
+            },
+        ),
+        (
+            "minShare",
+            PoolRecord {
+                min_share: 8,
+                ..before.clone()
+            },
+        ),
+        (
+            "maxRunning",
+            PoolRecord {
+                max_running: 7,
+                ..before
+            },
+        ),
+    ];
+    for (field, pool) in changes {
+        bench.done(Kind::PutPool(PutPool {
+            pool: Some(pool),
+            changed: vec![field.into()],
+        }));
+    }
+    let pool = bench.registry.pool("narrow").unwrap();
+    assert_eq!((pool.weight, pool.min_share, pool.max_running), (9, 8, 7));
+}
+
+#[test]
+fn a_drain_and_new_slots_of_one_endpoint_both_count() {
+    let mut bench = shared();
+    let before = EndpointRecord {
+        name: "sc://s:1".to_owned(),
+        ..EndpointRecord::default()
+    };
+    let put = |endpoint, changed: &[EndpointField]| {
+        Kind::PutEndpoint(PutEndpoint {
+            endpoint: Some(endpoint),
+            changed: changed.iter().map(|field| (*field).into()).collect(),
+        })
+    };
+    bench.done(put(before.clone(), &[]));
+    let more = EndpointRecord {
+        slots: 20,
+        ..before.clone()
+    };
+    bench.done(put(more, &[EndpointField::Slots]));
+    let drained = EndpointRecord {
+        draining: true,
+        ..before
+    };
+    bench.done(put(drained, &[EndpointField::Draining]));
+    let endpoint = bench.registry.server("sc://s:1").unwrap();
+    assert_eq!((endpoint.slots, endpoint.draining), (20, true));
+}
+
+fn keyed(operation: &str, code: &str, only_reads: bool) -> Submit {
+    Submit {
+        code: code.to_owned(),
+        idempotency_key: format!("path\n{code}"),
+        idempotency_body_hash: vec![7],
+        only_reads,
+        ..of("alice", "a", operation)
+    }
+}
+
+#[test]
+fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
+    const DAY: u64 = 86_400_000;
+    let mut bench = isolated();
+    let insert = |operation: &str| keyed(operation, "INSERT", false);
+    let select = |operation: &str| keyed(operation, "SELECT", true);
+    for submit in [insert("1"), select("2")] {
+        bench.done(Kind::Submit(submit));
+    }
+    for job in [1, 2] {
+        bench.done(ends(job, StatementState::Succeeded));
+    }
+    let retire = || {
+        Kind::Retire(Retire {
+            jobs: vec![1, 2],
+            ..Retire::default()
+        })
+    };
+    bench.done(retire());
+    assert!(bench.registry.statement(JobId(1)).is_none());
+    let snapshot: Vec<_> = bench.registry.snapshot().collect();
+    bench.registry = Registry::restore(snapshot).unwrap();
+    let again = bench.submitted(Kind::Submit(insert("3")));
+    assert!(again.replayed);
+    assert_eq!(again.statement.unwrap().job, 1);
+    let other_body = Submit {
+        idempotency_body_hash: vec![8],
+        ..insert("4")
+    };
+    assert_eq!(
+        bench.code(Kind::Submit(other_body)),
+        RejectionCode::IdempotencyMismatch
+    );
+    assert!(!bench.submitted(Kind::Submit(select("5"))).replayed);
+    bench.now += DAY;
+    bench.done(retire());
+    assert!(!bench.submitted(Kind::Submit(insert("6"))).replayed);
+    bench.registry.check_invariants().unwrap();
+}
