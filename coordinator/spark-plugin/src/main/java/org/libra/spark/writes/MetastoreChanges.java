@@ -1,6 +1,5 @@
 package org.libra.spark.writes;
 
-import java.lang.reflect.Method;
 import java.util.Arrays;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
@@ -65,14 +64,15 @@ final class MetastoreChanges {
   static void watch(ExternalCatalog hiveCatalog) {
     try {
       HiveClients clients = new HiveClients(hiveCatalog);
-      clients.interceptCalls(new MetastoreChanges(hiveCatalog, clients)::onCall);
+      MetastoreChanges changes = new MetastoreChanges(hiveCatalog, clients);
+      clients.interceptCalls(
+          (method, arguments, call) -> changes.onCall(method.getName(), arguments, call));
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Spark has another HiveClient", error);
     }
   }
 
-  private Object onCall(Method method, Object[] arguments, OriginalCall call) throws Throwable {
-    String name = method.getName();
+  private Object onCall(String name, Object[] arguments, OriginalCall call) throws Throwable {
     if (READING_CALLS.matcher(name).matches()) {
       return call.run();
     }
@@ -95,7 +95,9 @@ final class MetastoreChanges {
 
   private Object change(OriginalCall call, boolean movesFiles) throws Throwable {
     synchronized (clients.connectionLock()) {
-      BooleanSupplier hasSeenAllRequests = clients.interceptRequests(this::onRequest);
+      BooleanSupplier hasSeenAllRequests =
+          clients.interceptRequests(
+              (method, arguments, request) -> onRequest(method.getName(), request));
       effect.set(Effect.NONE);
       VisibleChanges.beginCatalogCall();
       try {
@@ -115,9 +117,8 @@ final class MetastoreChanges {
     }
   }
 
-  private Object onRequest(Method method, Object[] arguments, OriginalCall request)
-      throws Throwable {
-    if (READING_REQUESTS.matcher(method.getName()).matches()) {
+  private Object onRequest(String name, OriginalCall request) throws Throwable {
+    if (READING_REQUESTS.matcher(name).matches()) {
       return request.run();
     }
     Effect found = Effect.POSSIBLE_CHANGE;

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.grants;
 
 import java.util.Map;
 import org.apache.spark.SparkConf;
