@@ -252,8 +252,9 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
     let present = registry.pools();
     let pairs = config.pools.iter().filter_map(|wanted| {
         let present = present.iter().find(|pool| pool.name == wanted.name)?;
-        let differs =
-            PoolRecord::allocation_fields().any(|it| (it.get)(wanted) != (it.get)(present));
+        let differs = PoolRecord::allocation_fields()
+            .map(|field| ((field.get)(wanted), (field.get)(present)))
+            .any(|(in_file, in_registry)| !in_file.is_null() && in_file != in_registry);
         differs.then_some((wanted, present))
     });
     let (file, present): (Vec<_>, Vec<_>) = pairs.unzip();

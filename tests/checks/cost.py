@@ -50,8 +50,7 @@ class Build:
         self.folder, self.times_ms = folder, []
         folder.mkdir()
         jar, spark_port, port = folder / "plug-in.jar", free_port(), free_port()
-        # At 48bcabc the plug-in was below deploy/.
-        subprocess.run([next(checkout.glob("*/spark-plugin/build.sh")), jar], check=True)
+        subprocess.run([checkout / "coordinator/spark-plugin/build.sh", jar], check=True)
         settings = {
             "spark.driver.extraClassPath": jar,
             "spark.driver.extraJavaOptions": "-XX:FlightRecorderOptions:stackdepth=512 -XX:-UseDynamicNumberOfCompilerThreads",

@@ -98,8 +98,9 @@ impl Effect {
             Some(_) => return Stopped::Unclear,
             None => {}
         }
-        if self.is_by_jobs() && known.jobs.is_none() {
-            known.jobs = spark.jobs(operation).await;
+        if self.is_by_jobs() {
+            // Also after a cancelled job, because only the web UI tells whether its tasks commit by themselves.
+            known.jobs = spark.jobs(operation).await.or(known.jobs);
         }
         self.when_stopped(known)
     }

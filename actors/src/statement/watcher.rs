@@ -221,6 +221,12 @@ impl Watcher {
         if end_operation(&self.spark, operation).await != Cleaned::Done {
             return Ok(None);
         }
+        if state == Some(OperationState::Unknown)
+            && let Some(end) =
+                end_of_forgotten_write(&self.current_record(), self.ports.clock.now_ms())
+        {
+            return Ok(Some(end));
+        }
         if state == Some(OperationState::Terminating) {
             // The operation may have ended before the stop was requested. Spark reports this only after the
             // operation is released.
@@ -366,23 +372,25 @@ fn with_lost_client(end: End, statement: &StatementRecord) -> End {
     (StatementState::Failed, Some(error))
 }
 
-/// The end of a statement whose client is lost, and whose operation Spark does not know. Either Spark never got the
-/// operation, or it has forgotten it, for example while all coordinators were down.
+/// The end of a statement whose client is lost, and whose operation Spark does not know.
 fn end_of_unknown_operation(statement: &StatementRecord, now_ms: u64) -> Option<End> {
-    let forwarded = statement.forwarded.as_ref()?;
+    // After this error the client may send the operation again.
+    let never_ran = ErrorClass::ClientLost
+        .error("its client was lost before Spark had the operation: it never ran");
+    let reattachable = statement.forwarded.as_ref()?.reattachable;
+    end_of_forgotten_write(statement, now_ms)
+        .or(reattachable.then_some((StatementState::Failed, Some(never_ran))))
+}
+
+/// The end of a write that Spark does not know, if Spark may have run and forgotten it. That happens, for example,
+/// while all coordinators are down.
+fn end_of_forgotten_write(statement: &StatementRecord, now_ms: u64) -> Option<End> {
     let age_ms = now_ms.saturating_sub(statement.started_at_ms);
-    let may_be_forgotten = forwarded.is_finished || age_ms >= Limits::default().resend_within_ms;
-    let error = if may_be_forgotten && statement.can_write() {
-        ErrorClass::OutcomeUnknown
-            .error("Spark may have run the operation, but no longer knows how it ended")
-    } else if forwarded.reattachable {
-        // After this error the client may send the operation again.
-        ErrorClass::ClientLost
-            .error("its client was lost before Spark had the operation: it never ran")
-    } else {
-        return None;
-    };
-    Some((StatementState::Failed, Some(error)))
+    let may_be_forgotten =
+        statement.forwarded.as_ref()?.is_finished || age_ms >= Limits::default().resend_within_ms;
+    let error = ErrorClass::OutcomeUnknown
+        .error("Spark may have run the operation, but no longer knows how it ended");
+    (may_be_forgotten && statement.can_write()).then_some((StatementState::Failed, Some(error)))
 }
 
 /// The end of a statement whose streaming query is in this state; `None` while the query runs.

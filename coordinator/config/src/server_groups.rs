@@ -22,7 +22,7 @@ pub struct InvalidSetting {
 }
 
 /// What `spark.launch` and the session mode make of the group `default`. `None` = the fixed servers of `spark.remote`.
-pub fn from_old_keys(config: &Config) -> Option<ServerGroupSettings> {
+pub fn from_session_mode(config: &Config) -> Option<ServerGroupSettings> {
     config.is_default_exclusive().then(|| ServerGroupSettings {
         exclusive: true,
         spare: config.spark.launch.standby,

@@ -2,7 +2,8 @@
 
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{
-    AdditionalProperties, ArrayBuilder, ObjectBuilder, Schema, SchemaType, Type,
+    AdditionalProperties, ArrayBuilder, KnownFormat, ObjectBuilder, Schema, SchemaFormat,
+    SchemaType, Type,
 };
 
 use super::kind::{MAX_DELAY_SECONDS, MAX_DURATION, MAX_NAME_CHARS, MAX_NAMES, MIN_DURATION};
@@ -57,8 +58,18 @@ fn property<M>(field: &Field<M>, note: &str, is_nullable: bool) -> Schema {
         false => SchemaType::from(main),
     };
     let of = |main| ObjectBuilder::new().schema_type(types(main));
-    let whole = |min: u64, max: u64| of(Type::Integer).minimum(Some(min)).maximum(Some(max));
-    let number = |min: f64, max: f64| of(Type::Number).minimum(Some(min)).maximum(Some(max));
+    // Without a format, generated clients would take 32 bits.
+    let numeric = |main, format| of(main).format(Some(SchemaFormat::KnownFormat(format)));
+    let whole = |min: u64, max: u64| {
+        numeric(Type::Integer, KnownFormat::Int64)
+            .minimum(Some(min))
+            .maximum(Some(max))
+    };
+    let number = |min: f64, max: f64| {
+        numeric(Type::Number, KnownFormat::Double)
+            .minimum(Some(min))
+            .maximum(Some(max))
+    };
     let string = ObjectBuilder::new().schema_type(Type::String);
     let schema = match field.kind {
         Kind::Whole { min, max } => whole(min, max),

@@ -23,7 +23,7 @@ pub fn settings_of_group(
     name: &str,
 ) -> Option<ServerGroupSettings> {
     let recorded = registry.group_settings(name).cloned();
-    recorded.or_else(|| server_groups::from_old_keys(config).filter(|_| name == DEFAULT_GROUP))
+    recorded.or_else(|| server_groups::from_session_mode(config).filter(|_| name == DEFAULT_GROUP))
 }
 
 /// Whether Spark reads this setting of a session only when the session's server is launched.

@@ -111,7 +111,7 @@ async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
     spark.until_empty(TIME_LIMIT).await
 }
 
-/// Starts a Spark server that caches the file lists of tables. It reads stale rows unless it learns of a batch's writes.
+/// Starts a Spark server that caches the file lists of its managed tables. It must not cache those of the batch's external table.
 async fn start_reader() -> Result<SparkServer> {
     let reader = SparkServer::builder().with_plugin();
     reader

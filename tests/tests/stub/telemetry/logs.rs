@@ -109,7 +109,7 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
 
     let request = api
         .request(reqwest::Method::PUT, "pools/etl")
-        .json(&json!({"weight": 7}));
+        .json(&json!({"weight": 7, "minShare": 0, "schedulingMode": "FAIR"}));
     let _: Value = api.send(request).await?.json(&[200, 201])?;
     until("one line about the new pool", TIME_LIMIT, || async {
         let lines = log_lines(&cluster, "pool changed")?;

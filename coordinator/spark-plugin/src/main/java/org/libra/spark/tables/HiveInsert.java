@@ -1,6 +1,7 @@
 package org.libra.spark.tables;
 
 import java.io.IOException;
+import java.nio.file.AccessDeniedException;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Locale;
@@ -10,6 +11,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.security.AccessControlException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
@@ -22,7 +24,7 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>That writer commits into a staging folder. Then Hive moves the files without a hook for the
  * plug-in. So this class lists the target folders before the move, and again after a failure. It
- * lists only the partitions that get rows, as Hive itself does.
+ * lists only the partitions that get rows.
  */
 final class HiveInsert {
   private final ExternalCatalog catalog;
@@ -45,7 +47,12 @@ final class HiveInsert {
   /** Call this when the new files are in the folder {@code staging}, before Hive moves them. */
   void listTargets(Path staging, Configuration conf) throws IOException {
     addTargets(staging.getFileSystem(conf), staging, staticPartitions);
-    filesBefore = targetFiles(conf);
+    try {
+      filesBefore = targetFiles(conf);
+    } catch (AccessControlException | AccessDeniedException unreadable) {
+      // Hive can append to a folder that it may not list. A failure then has an unknown outcome.
+      filesBefore = null;
+    }
   }
 
   /** Returns false if a target has changed, or cannot be listed. */

@@ -44,8 +44,8 @@ final class MetastoreChanges {
   /** What the requests of one call have done, in rising order. */
   private enum Effect {
     NONE,
-    /** The metastore has answered with an error that it also uses after a partial change. */
-    REPORTED_ERROR,
+    /** Mostly a refusal, but also a rename that has failed halfway. Spark's error tells which. */
+    INVALID_OPERATION,
     POSSIBLE_CHANGE
   }
 
@@ -125,9 +125,11 @@ final class MetastoreChanges {
     try {
       return request.run();
     } catch (Exception error) {
-      if (error.getClass().getPackageName().equals("org.apache.hadoop.hive.metastore.api")) {
-        boolean isRefusal = REFUSALS.contains(error.getClass().getSimpleName());
-        found = isRefusal ? Effect.NONE : Effect.REPORTED_ERROR;
+      String response = error.getClass().getSimpleName();
+      if (REFUSALS.contains(response)) {
+        found = Effect.NONE;
+      } else if (response.equals("InvalidOperationException")) {
+        found = Effect.INVALID_OPERATION;
       }
       throw error;
     } finally {
