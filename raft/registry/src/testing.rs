@@ -191,7 +191,10 @@ fn fits_replicas(statement: &StatementRecord, owner: u64, runs: bool) -> bool {
     let replicas = &statement.replicas;
     let distinct: BTreeSet<&u64> = replicas.iter().collect();
     if runs {
-        distinct.len() == replicas.len() && replicas.first() == Some(&owner)
+        // No node stores the result of a forwarded operation.
+        let needs_none = statement.forwarded.is_some();
+        distinct.len() == replicas.len()
+            && replicas.first().map_or(needs_none, |first| *first == owner)
     } else {
         statement.state().has_ended() || replicas.is_empty()
     }
